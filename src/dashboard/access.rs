@@ -5,7 +5,7 @@
 //!    sites can't set.
 //! 3. The request has the session cookie, which a one-time token buys, or the password (RFC 7617).
 //!    Browsers send cookies to all ports of a host, so a POST with the cookie also needs the
-//!    script's secret.
+//!    script's secret. An address that sends wrong passwords has to wait.
 //! 4. The options allow what the route does.
 
 use std::net::{IpAddr, SocketAddr};
@@ -16,6 +16,10 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use sha2::{Digest, Sha256};
+
+use crate::report::print_note;
+
+use super::login_throttle::LoginThrottle;
 
 /// The header that the page's script adds to each POST.
 const SCRIPT_HEADER: &str = "x-sdtd-request";
@@ -75,6 +79,7 @@ pub struct AccessGuard {
     token: Mutex<String>,
     /// The names and addresses of the cluster and its hosts, for a dashboard that runs on them.
     cluster_names: Mutex<Vec<String>>,
+    throttle: Mutex<LoginThrottle>,
     session: String,
     /// The value of [`SCRIPT_HEADER`], which the page keeps where no other port can read it.
     pub(super) script_secret: String,
@@ -88,6 +93,7 @@ impl AccessGuard {
             options,
             token: Mutex::new(generate_secret()),
             cluster_names: Mutex::default(),
+            throttle: Mutex::default(),
             session: generate_secret(),
             script_secret: generate_secret(),
         }
@@ -146,6 +152,7 @@ impl AccessGuard {
     /// Checks a request against the four rules of this module, in their order.
     pub(super) fn check_request(
         &self,
+        peer: IpAddr,
         method: &Method,
         headers: &HeaderMap,
         permission: Permission,
@@ -177,7 +184,7 @@ impl AccessGuard {
         let is_authenticated = match permission {
             Permission::Anonymous => true,
             Permission::Peer => self.has_peer_token(headers),
-            _ => self.is_authenticated(method, headers),
+            _ => self.has_session(method, headers) || self.has_password(peer, headers)?,
         };
         if !is_authenticated {
             return Err((
@@ -216,15 +223,47 @@ impl AccessGuard {
                 .any(|known| known.eq_ignore_ascii_case(&name))
     }
 
-    /// Whether a request has the password, or the session cookie and, unless it only reads, the
-    /// script's secret.
-    fn is_authenticated(&self, method: &Method, headers: &HeaderMap) -> bool {
-        if let Some(password) = &self.options.password
-            && find_basic_password(headers).is_some_and(|given| is_same_secret(&given, password))
-        {
-            return true;
+    /// Whether a request has the right password. Fails if its sender has to wait.
+    fn has_password(&self, peer: IpAddr, headers: &HeaderMap) -> Result<bool, HttpRefusal> {
+        let (Some(password), Some(given)) = (&self.options.password, find_basic_password(headers))
+        else {
+            return Ok(false);
+        };
+
+        let client = self.forwarded_client(peer, headers).unwrap_or(peer);
+        let mut throttle = self.throttle.lock().unwrap_or_else(PoisonError::into_inner);
+        if throttle.must_wait(client) {
+            return Err((
+                StatusCode::TOO_MANY_REQUESTS,
+                "Too many wrong passwords. Try again in a few seconds.",
+            ));
         }
 
+        let is_right = is_same_secret(&given, password);
+        if !is_right && throttle.count_failure(client) {
+            print_note(&format!(
+                "{client} keeps sending wrong passwords, and is slowed down"
+            ));
+        }
+        Ok(is_right)
+    }
+
+    /// Returns the client for which a load balancer on a host of the cluster asks. Only the last
+    /// address in the header is from the load balancer.
+    fn forwarded_client(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
+        let names = self
+            .cluster_names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if !names.contains(&peer.to_string()) {
+            return None;
+        }
+        let last = headers.get_all("x-forwarded-for").iter().next_back()?;
+        last.to_str().ok()?.parse().ok()
+    }
+
+    /// Whether a request has the session cookie and, unless it only reads, the script's secret.
+    fn has_session(&self, method: &Method, headers: &HeaderMap) -> bool {
         let cookie = find_cookie(headers, &self.cookie_name()).unwrap_or_default();
         let script_secret = headers
             .get(SCRIPT_HEADER)

@@ -15,6 +15,7 @@ use sdtd_monitor::alerts::{Alert, AlertTracker};
 use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
 use sdtd_monitor::timeline::ClusterTimeline;
 use sdtd_monitor::{ClusterSnapshot, Collector};
+use sdtd_plan::check::exposure::Exposure;
 use sdtd_plan::view::diagram::Diagram;
 
 use sdtd_run::verify::Prober;
@@ -47,6 +48,8 @@ pub struct ClusterConnection {
     pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The services, hosts and connections.
     pub diagram: Diagram,
+    /// Who can do what without a login.
+    pub exposures: Vec<Exposure>,
     /// The roles that can be scaled, as `service.role`.
     pub scalable_roles: Vec<String>,
     /// The drills that may be run; none unless the inventory allows them.

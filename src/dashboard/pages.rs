@@ -117,7 +117,9 @@ impl PageRequest {
             "overview" => {
                 let mut marks = list_marks(state, &self.dashboard.lock_timeline(), language);
                 marks.truncate(LISTED_MARKS);
+                let exposures = state.connection.iter().flat_map(|one| &one.exposures);
                 context! {
+                    exposures => Value::from_iter(exposures.map(ToString::to_string)),
                     hosts => host_values(state, language),
                     diagram => draw_live_diagram(state, language),
                     marks => Serde(marks),

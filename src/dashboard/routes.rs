@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::{Form, Query, Request, State};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Form, Query, Request, State};
 use axum::http::header::{self, HeaderName};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
@@ -26,6 +27,7 @@ use crate::report::print_note;
 use super::access::{HttpRefusal, Permission};
 use super::action_form::{ActionChoices, ActionForm};
 use super::assets::{SCRIPTS, STYLES, join_web_files};
+use super::connections::{LONGEST_PART, serve_connections};
 use super::log_lines::send_log_lines;
 use super::message_search::{download_message, stream_search};
 use super::page_renderer::render_template;
@@ -120,13 +122,7 @@ pub fn list_routes() -> Vec<String> {
 
 /// Serves all routes of a dashboard on this listener for ever; each request passes the access check
 /// first.
-///
-/// # Errors
-/// The I/O error if the listener fails.
-pub(crate) async fn serve_requests(
-    listener: TcpListener,
-    dashboard: Arc<Dashboard>,
-) -> io::Result<()> {
+pub(crate) async fn serve_requests(listener: TcpListener, dashboard: Arc<Dashboard>) -> ! {
     let mut router = Router::new();
     let mut permissions = BTreeMap::new();
     for (path, permission, handler) in build_route_table() {
@@ -138,12 +134,16 @@ pub(crate) async fn serve_requests(
         (Arc::clone(&dashboard), Arc::new(permissions)),
         guard_request,
     );
-    axum::serve(listener, router.layer(door).with_state(dashboard)).await
+    let router = router
+        .layer(door)
+        .layer(DefaultBodyLimit::max(LONGEST_PART));
+    serve_connections(listener, router.with_state(dashboard)).await
 }
 
 /// Every request passes here: the access check, its handler, the security headers, compression.
 async fn guard_request(
     State((dashboard, permissions)): State<(Arc<Dashboard>, RoutePermissions)>,
+    ConnectInfo(peer): ConnectInfo<IpAddr>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -160,7 +160,7 @@ async fn guard_request(
     let mut response =
         match dashboard
             .guard
-            .check_request(request.method(), request.headers(), permission)
+            .check_request(peer, request.method(), request.headers(), permission)
         {
             Ok(()) => next.run(request).await,
             Err(refusal) => refuse_request(&dashboard, request.headers(), refusal),

@@ -53,12 +53,17 @@ references:
   user: admin
   password: "{{ services.airflow.settings.password }}"
 external_state: [{ in: postgresql, paths: [airflow], is_data: true }]
+security:
+  exposure:
+    http: ""
+    logs: ""
+    health: run health checks
 roles:
   api:
     count: { key: { name: apis, default: 2 } }
     ports: { http: 8180 }
     addresses: { web: { port: http, page: true } }
-    tls: { stays_open: { http: "it needs a login, but has no TLS; only the load balancer's port has" } }
+    tls: {}
     # No `check`: a server opens its port only when it is ready. Each HTTP check would cost it three queries, and a busy
     # server would fail it.
     endpoints: { web: { port: http, balancer_port: 19180 } }
@@ -86,7 +91,7 @@ roles:
   scheduler:
     count: { key: { name: schedulers, default: 2 } }
     ports: { health: 8974, logs: 8793 }
-    tls: { stays_open: { health: anyone can ask whether it is healthy, logs: "it needs a token, but has no TLS" } }
+    tls: {}
     # With two small tasks.
     memory: { overhead: 400 }
     files:

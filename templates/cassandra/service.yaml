@@ -39,7 +39,7 @@ config:
     auto_bootstrap: without it a new server would answer before it has its data
     start_native_transport: &checks sdtd's checks are clients
     native_transport_allow_older_protocols: *checks
-    authenticator: &login sdtd's checks can't log in yet
+    authenticator: &login "`security: on` adds a login"
     authorizer: *login
     role_manager: *login
     network_authorizer: *login
@@ -63,7 +63,11 @@ warns:
     if: value == false
     because: "a table that is dropped or truncated by mistake can't be restored"
     help: "remove `{{ key }}`"
+settings:
+  password: { type: secret, help: "the password of the user `admin`, which clients need with `security: on`; can't change", fixed: true }
 references:
+  user: admin
+  password: "{{ services.cassandra.settings.password }}"
   # The contact points of a driver, with commas between them.
   hosts: "{{ services.cassandra.server | map(attribute='address') | join(',') }}"
   port: "{{ services.cassandra.server[0].ports.cql }}"
@@ -80,7 +84,12 @@ ignored_env:
   JVM_OPTS: *options
   JVM_EXTRA_OPTS: *options
   CASSANDRA_*: *options
-security: { reserved_keys: [server_encryption_options, server_encryption_options*] }
+security:
+  exposure:
+    "*": "{{ '' if security.is_closed else 'read and delete all data' }}"
+    jmx: control the server
+  local_ports: [jmx]
+  reserved_keys: [server_encryption_options, server_encryption_options*]
 backup: { hook: hooks/backup.sh, restore_by: rehearsal }
 roles:
   server:
@@ -90,7 +99,7 @@ roles:
     ports: { cql: 9042, peer: 7000, jmx: 7199 }
     addresses: { contact points: { port: cql } }
     stored_addresses: [peer]
-    tls: { stays_open: { cql: "anyone can read and change all data: clients can use TLS, but need neither it nor a login" } }
+    tls: {}
     # With a heap of 256 MiB a server takes 620 MiB.
     memory: { heap: { percent: 25, min: 256, max: 4096 }, overhead: 370 }
     data: { marker: data/system, may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }] }
@@ -103,6 +112,7 @@ roles:
       - { template: files/start.sh.j2, path: "{{ paths.config }}/start.sh" }
       - { template: files/tools-logback.xml, path: "{{ paths.config }}/tools-logback.xml", on_change: nothing }
       - { template: files/nodetool.sh.j2, path: "{{ paths.config }}/nodetool.sh", on_change: nothing }
+      - { template: files/password.j2, path: "{{ paths.config }}/password", mode: "0600", on_change: nothing }
       - { template: programs/cql.pl, path: "{{ paths.config }}/cql.pl", on_change: nothing }
       - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
       - { template: programs/Backup.java, path: "{{ paths.config }}/Backup.java", on_change: nothing }

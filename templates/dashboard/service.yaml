@@ -16,6 +16,8 @@ settings:
   names: { type: text, help: "host names under which it is opened besides those of the hosts, separated by blanks", default: "" }
   webhook: { type: text, help: "the URL to which alerts are posted as JSON; without it none are sent", default: "" }
   alert_after_s: { type: integer, help: "seconds that replace the delays of all alerts, to try them out; 0 leaves them", default: 0 }
+security:
+  exposure: { http: "" }
 roles:
   server:
     # Each samples the host on which it runs.
@@ -27,7 +29,6 @@ roles:
     endpoints: { web: { port: http, balancer_port: 7380, balance: sticky, check: &ready { http: { port: http, path: /ready } } } }
     tls:
       reloads: true
-      stays_open: { http: "the pages need the password, but whoever can read the network can read both" }
     memory: { overhead: 40 }
     files:
       - { template: files/settings.json.j2, path: "{{ paths.config }}/settings.json", mode: "0600" }

@@ -52,6 +52,7 @@ config:
     jobmanager.memory.*: *memory
     env.java.opts*: use `jvm:` in the inventory
 settings:
+  password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
   slots: { type: integer, help: the slots of each TaskManager; a job needs as many as its parallelism, default: 2 }
 jobs:
   agent: hooks/agent.sh
@@ -71,13 +72,15 @@ external_state:
   # The other nodes lead to the last checkpoint of each job.
   - { in: zookeeper, paths: ["/flink/{{ cluster.name }}"], is_data: true }
   - { in: hdfs, paths: [/flink], is_data: true }
+security:
+  exposure: { "*": run programs }
 roles:
   jobmanager:
     count: { key: { name: jobmanagers, default: 2 } }
     ports: { rest: 8081, job-rpc: 6123, blobs: 6124 }
     addresses: { ui: { port: rest, page: true } }
     # An uploaded jar stays on the JobManager that received it.
-    endpoints: { ui: { port: rest, balancer_port: 19081, balance: sticky } }
+    endpoints: { ui: { port: rest, balancer_port: 19081, balance: sticky, password: password, same_origin: true } }
     memory: { heap: { percent: 8, min: 192, max: 1024, fixed_rule: true }, overhead: 300 }
     files: &files
       - { template: files/config.yaml.j2, path: "{{ paths.config }}/{{ instance.role }}/config.yaml" }

@@ -56,6 +56,10 @@ settings:
 external_state:
   - { in: postgresql, paths: [grafana_reader] }
   - { in: postgresql, paths: [grafana], is_data: true }
+security:
+  exposure:
+    http: "{{ 'see the titles of the panels' if service.stand_in else '' }}"
+    alerting: "{{ '' if service.stand_in else 'read and silence alerts' }}"
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
@@ -65,10 +69,7 @@ roles:
     endpoints:
       # Logins are in the database, so any server will do. `/api/health` would fail on all of them while PostgreSQL fails over.
       web: { port: http, balancer_port: 19300, check: &answers { http: { port: http, path: /healthz } }, idle_timeout: 3600 }
-    tls:
-      stays_open:
-        http: "{{ 'anyone can see the titles of the panels' if service.stand_in else 'the pages need a login, but whoever can read the network can read both' }}"
-        alerting: "{{ '' if service.stand_in else 'anyone can read and silence alerts' }}"
+    tls: {}
     memory: { overhead: 200 }
     files:
       - { template: files/grafana.ini.j2, path: "{{ paths.config }}/grafana.ini", mode: "0600" }

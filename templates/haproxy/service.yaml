@@ -35,6 +35,9 @@ references:
     {{ host.local_address if host.name in services.haproxy.proxy | map(attribute='host_name') | list
     else services.keepalived.settings.address | split('/') | first if 'keepalived' in services
     else services.haproxy.proxy[0].address }}
+security:
+  exposure:
+    stats: "{{ 'read statistics' if service.open_stats else '' }}"
 roles:
   proxy:
     count: everywhere
@@ -44,10 +47,9 @@ roles:
     tls:
       reloads: true
       names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"
-      stays_open: { stats: "{{ 'anyone can read the statistics' if service.open_stats else '' }}" }
     memory: { overhead: 40 }
     files:
-      - { template: files/fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", on_change: reload }
+      - { template: files/fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", mode: "0600", on_change: reload }
       - { template: files/haproxy.sh.j2, path: "{{ paths.config }}/haproxy.sh", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/haproxy.sh", start]

@@ -108,6 +108,8 @@ external_state:
   - { in: zookeeper, paths: ["{{ service.znode }}"], is_data: true }
   - { in: hdfs, paths: [/hbase], is_data: true, when: { storage: hdfs } }
   - { paths: ["{{ paths.data }}/root"], is_data: true, when: { storage: local } }
+security:
+  exposure: { "*": read and delete all tables }
 roles:
   master:
     count: { key: { name: masters, default: 2 } }

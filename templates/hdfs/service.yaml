@@ -104,6 +104,8 @@ ignored_env:
 backup: { hook: hooks/backup.sh, dump_first: true, restore_by: swap }
 delete_hook: hooks/delete.sh
 external_state: [{ in: zookeeper, paths: ["/hadoop-ha/{{ cluster.name }}"], when: { pair: true } }]
+security:
+  exposure: { "*": "read, replace and delete all files" }
 roles:
   journalnode:
     when: { pair: true }

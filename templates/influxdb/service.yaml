@@ -21,13 +21,16 @@ config:
     data.wal-dir: *data
     data.cache-max-memory-size: use `cache:` in the inventory
     meta.retention-autocreate: "`retention_days:` needs the policy that it creates"
-    http.enabled: &plain sdtd, Telegraf and Grafana use plain HTTP without a login
-    http.auth-enabled: *plain
+    http.enabled: &plain sdtd, Telegraf and Grafana use plain HTTP
+    http.auth-enabled: "`security: on` sets it"
     http.https-enabled: *plain
 settings:
+  password: { type: secret, help: "the password of the user `admin`, which clients need with `security: on`; can't change", fixed: true }
   databases: { type: list, help: "the databases to create on each server, besides that of Telegraf; none is ever dropped", default: [] }
   retention_days: { type: integer, help: "days after which the points of these databases are deleted; 0 keeps them forever", default: 0 }
 references:
+  user: admin
+  password: "{{ services.influxdb.settings.password }}"
   # The load balancer on the app's host, or else the first one. Without a load balancer, the first server.
   url: >-
     {% if services.haproxy is defined -%}
@@ -37,6 +40,12 @@ references:
     {%- else %}http://{{ services.influxdb.server[0].at.http }}{% endif %}
   servers: "{% for server in services.influxdb.server %}http://{{ server.at.http }}{{ '' if loop.last else ',' }}{% endfor %}"
 backup: { hook: hooks/backup.sh, restore_on_each: true, restore_by: rehearsal }
+security:
+  exposure:
+    http: "{{ 'read counters' if security.is_closed else 'read and delete all data' }}"
+    state: run health checks
+    backup: copy and replace all data
+  local_ports: [backup]
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
@@ -52,7 +61,7 @@ roles:
     data: { marker: meta/meta.db, unshared: true }
     files:
       - { template: files/influxdb.conf.j2, path: "{{ paths.config }}/influxdb.conf" }
-      - { template: files/control.json.j2, path: "{{ paths.config }}/control.json", on_change: reload }
+      - { template: files/control.json.j2, path: "{{ paths.config }}/control.json", mode: "0600", on_change: reload }
       - { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
       - { template: programs/backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
     run:
@@ -69,7 +78,7 @@ roles:
       within: 300
     scale: { option: time-series-servers, before_removal: [{ others: *current }] }
     status:
-      version: { http: { port: http, path: "/query?q=SHOW+DIAGNOSTICS+FOR+%27build%27", pattern: '"(\d+\.\d+[^"]*)"' } }
+      version: { http: { port: state, path: /version, pattern: '"(\d+\.\d+[^"]*)"' } }
       health: [*answers, *current]
     metrics:
       - probe: { http: { port: http, path: /debug/vars } }

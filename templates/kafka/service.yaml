@@ -319,6 +319,11 @@ references:
   # Empty without security.
   secure: "{{ (services.kafka.broker | default([]) or services.kafka.node) | map(attribute='at.secure') | join(',') if security.accepts_tls else '' }}"
 security:
+  exposure:
+    "*": "{{ '' if security.is_closed else 'read, write and delete all topics' }}"
+    secure: ""
+    peers: ""
+    controller-peers: ""
   unsupported_versions: ["2.7"]
   reserved_keys:
     [authorizer.class.name, super.users, allow.everyone.if.no.acl.found, principal.builder.class, ssl.principal.mapping.rules,

@@ -20,6 +20,9 @@ refuses:
   - when: { address: "" }
     because: keepalived needs a floating address
     help: "write `keepalived: { address: 10.0.0.100/24 }`, with an unused address of the hosts' network"
+security:
+  # VRRP has no authentication (RFC 5798, section 9), and neither has ARP.
+  exposure: { "*": take over the floating address }
 roles:
   floating:
     count: everywhere
@@ -30,6 +33,7 @@ roles:
     run:
       command: [/bin/sh, "{{ paths.config }}/keepalived.sh", start]
       reload: [/bin/sh, "{{ paths.config }}/keepalived.sh", reload]
+      capabilities: [CAP_NET_ADMIN, CAP_NET_RAW, CAP_SETGID, CAP_SETUID]
       stop_within: 10
       ready_within: 30
       after_units: [network-online.target]

@@ -136,7 +136,12 @@ warns:
 profile:
   # For `patronictl`. Only root and the service's user can read the files, which contain the passwords.
   env: { PATRONICTL_CONFIG_FILE: "{{ paths.config }}/patroni" }
-security: { reserved_keys: [ssl, ssl_cert_file, ssl_key_file, ssl_ca_file] }
+security:
+  exposure:
+    sql: ""
+    api: read the servers' state and settings
+  after_phase: hooks/znode-acls.sh
+  reserved_keys: [ssl, ssl_cert_file, ssl_key_file, ssl_ca_file]
 backup: { hook: hooks/backup.sh, restore_by: swap }
 # Its paths are the names of users. Each takes the database of its name along.
 delete_hook: hooks/delete.sh
@@ -153,9 +158,6 @@ roles:
     tls:
       reloads: true
       names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"
-      stays_open:
-        sql: "{{ 'it needs TLS and a password, but anyone can control its servers through ZooKeeper' if 'zookeeper' in security.plaintext_dependents else '' }}"
-        api: anyone can read the state and the settings; changes need a password, but have no TLS
     endpoints:
       # Patroni answers the checks at its own port. It logs an error for each GET request of HAProxy, which does not read the
       # whole answer, but not for OPTIONS.

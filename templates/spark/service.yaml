@@ -42,6 +42,7 @@ config:
     spark.history.ui.port: { because: *ports, instead: "ports: { history-http: {{ value | int }} }" }
     spark.sql.streaming.checkpointLocation: sdtd gives each job a folder of its own
 settings:
+  password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
   python: { type: boolean, help: "whether jobs can be Python files; this installs Python and PySpark on Spark's hosts", default: false }
   rest: { type: boolean, help: "whether the masters accept applications over HTTP, at their port `rest`", default: false }
   cores: { type: integer, help: "the cores that each worker offers; those of its host, but at least 2, if not given" }
@@ -85,6 +86,15 @@ external_state:
   # The masters' list of workers and drivers. Jobs go on from their checkpoints in HDFS.
   - { in: zookeeper, paths: [/spark] }
   - { in: hdfs, paths: [/spark], is_data: true }
+security:
+  exposure:
+    "*": run programs
+    rest: "{{ 'run programs' if service.rest else '' }}"
+    master-http: see and stop jobs
+    worker-http: &logs read the logs of jobs
+    history-http: *logs
+  # A driver on a client's machine fetches large results from the executors.
+  clients_use_random_ports: true
 roles:
   master:
     count: { key: { name: masters, default: 2 } }
@@ -96,6 +106,8 @@ roles:
       ui:
         port: master-http
         balancer_port: 19080
+        password: password
+        same_origin: true
         check: &leader { http: { port: master-http, path: /json/status, pattern: '"status" : "(ALIVE)"' } }
     memory: { heap: { percent: 5, min: 128, max: 512, fixed_rule: true }, overhead: 150 }
     files: &files
@@ -178,7 +190,7 @@ roles:
     count: { key: { name: history_servers, default: 1, min: 0, max: 1 } }
     ports: { history-http: 18080 }
     addresses: { history-ui: { port: history-http, page: true } }
-    endpoints: { history-ui: { port: history-http, balancer_port: 19088 } }
+    endpoints: { history-ui: { port: history-http, balancer_port: 19088, password: password, same_origin: true } }
     memory: { heap: { percent: 6, min: 160, max: 1024, fixed_rule: true }, overhead: 170 }
     files: *files
     run: *run

@@ -39,16 +39,19 @@ settings:
       time: { type: text, help: "the key with the point's time; the time of the Kafka message if not given", default: "" }
       time_format: { type: text, help: "the format of that key: `rfc3339`, `unix`, `unix_ms`, `unix_us`, `unix_ns`, or a layout of Go", default: rfc3339 }
   kafka_password: { type: secret, help: "with `security: on`, the password of the user `telegraf` under `users:`" }
+security:
+  exposure: { health: run health checks }
 roles:
   reader:
     count: { same_hosts_as_service: influxdb }
     ports: { health: 8094 }
-    tls: { stays_open: { health: "anyone can see that it runs" } }
+    tls: {}
     memory: { overhead: 60 }
     files:
       - { template: files/telegraf.conf.j2, path: "{{ paths.config }}/telegraf.conf", mode: "0600" }
     run:
-      command: ["{{ paths.home }}/bin/telegraf", --strict-env-handling, --config, "{{ paths.config }}/telegraf.conf"]
+      # Without `--unprotected` it locks passwords in memory, and crashes where that is not allowed, as in containers.
+      command: ["{{ paths.home }}/bin/telegraf", --unprotected, --strict-env-handling, --config, "{{ paths.config }}/telegraf.conf"]
       ready_within: 60
     # This says only that it runs. InfluxDB's probe `current` fails if a reader falls behind the others.
     ready: &runs [&answers { http: { port: health, path: / } }]

@@ -23,6 +23,7 @@ config:
     zeppelin.war: it follows from the package
     zeppelin.angular.war: it follows from the package
 settings:
+  password: { type: secret, help: the password of the user `admin` }
   notes:
     type: text
     help: "how notes are stored: in a folder, in a Git repository in that folder, or in the cluster's HDFS; the last two need upstream's archive"
@@ -60,17 +61,21 @@ warns:
 ignored_env:
   ZEPPELIN_MEM: "write `heap: 1G`"
   ZEPPELIN_JAVA_OPTS: "write its Java options under `jvm:`, such as `-Dname=value`"
+security:
+  # The server and its interpreters talk at ports without a login, which Zeppelin opens on all addresses.
+  exposure: { http: "", random: run programs at a random port }
 roles:
   server:
     count: { key: { name: servers, default: 1 } }
     ports: { http: 8080 }
     addresses: { web: { port: http, page: true } }
     # Each server has its notes in memory and writes them back whole: with two at work the last writer would win.
-    endpoints: { web: { port: http, balancer_port: 80, balance: single, check: { http: { port: http, path: /api/version } }, idle_timeout: 86400 } }
+    endpoints: { web: { port: http, balancer_port: 80, balance: single, check: { http: { port: http, path: /api/version } }, idle_timeout: 86400, same_origin: true } }
     memory: { heap: { percent: 15, min: 256, max: 1024 }, overhead: 160 }
     data: { marker: interpreter.json, unshared: true }
     files:
       - { template: files/zeppelin-site.xml.j2, path: "{{ paths.config }}/zeppelin-site.xml" }
+      - { template: files/shiro.ini.j2, path: "{{ paths.config }}/shiro.ini", mode: "0600" }
       - { template: files/log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }
       # How HDFS is reached where it is this cluster's: by its name, whichever NameNode is at work.
       - { template: files/core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' else '' }}" }

@@ -76,6 +76,12 @@ ignored_env:
 references:
   quorum: "{{ services.zookeeper.server | map(attribute='client') | join(',') }}"
 security:
+  exposure:
+    client: >-
+      {{ 'control other services' if not security.is_closed
+      else 'change the state of ' ~ security.plaintext_dependents.zookeeper | join(', ') if 'zookeeper' in security.plaintext_dependents
+      else 'read health counters' }}
+    "*": "{{ '' if security.is_closed else 'control other services' }}"
   # `enforce.auth` exists from 3.7 on.
   unsupported_versions: ["3.6"]
   reserved_keys: [ssl*, portUnification, client.portUnification, secureClientPort, serverCnxnFactory, authProvider.*, enforce.auth.*, skipACL, admin.*]
@@ -88,11 +94,7 @@ roles:
     ports: { client: 2181, peer: 2888, election: 3888 }
     addresses: { connect string: { port: client } }
     # No reload: the client port keeps the certificate of its start.
-    tls:
-      stays_open:
-        client: >-
-          {{ 'for ' ~ security.plaintext_dependents.zookeeper | join(', ') ~ ': anyone can read and change all data that have no ACL, as only those of Kafka have'
-          if 'zookeeper' in security.plaintext_dependents else 'but only for health counters such as `mntr`; data need a certificate' }}
+    tls: {}
     memory: { heap: { percent: 8, min: 64, max: 512 }, overhead: 64 }
     data: { marker: version-2, may_reinitialize: [quorum_of_others] }
     files:

@@ -65,6 +65,28 @@ impl Workspace {
     }
 }
 
+/// The address under `firewall:` differs between machines, and one without a network has none.
+fn without_own_address(inventory: &str) -> String {
+    let lines = inventory
+        .lines()
+        .map(|line| match line.starts_with("  allow: [") {
+            true => "  allow: [127.0.0.1]  # this machine\n".to_owned(),
+            false => format!("{line}\n"),
+        });
+    lines.collect()
+}
+
+#[test]
+fn the_firewall_is_open_to_the_address_that_reaches_the_hosts() {
+    let workspace = Workspace::new();
+    workspace
+        .init("--cluster c --hosts 127.0.0.2")
+        .assert_success();
+
+    let text = workspace.read_inventory().unwrap();
+    assert!(text.contains("firewall:\n  allow: [127.0.0.1]"), "{text}");
+}
+
 #[test]
 fn flags_write_an_inventory_that_plans() {
     let mut differences = Vec::new();
@@ -77,7 +99,7 @@ fn flags_write_an_inventory_that_plans() {
         let text = workspace.read_inventory().unwrap();
         differences.extend(diff_with_golden(
             &project_path(&format!("tests/fixtures/init/{name}.yaml")),
-            &text,
+            &without_own_address(&text),
         ));
 
         // sdtd finds the inventory without being given its name.

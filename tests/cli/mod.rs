@@ -20,5 +20,6 @@ mod service_guide;
 mod support;
 mod timings;
 mod true_status;
+mod trust;
 mod typed_confirmation;
 mod upstream_archives;

@@ -113,6 +113,7 @@ impl RelayFixture {
             topics: BTreeMap::new(),
             jobs: Default::default(),
             apps: Default::default(),
+            firewall: None,
             drills: false,
             replaced: BTreeMap::new(),
             renamed: BTreeMap::new(),

@@ -38,28 +38,6 @@ pub fn a_stale_or_damaged_archive_only_costs_time(lab: &mut Lab) {
     cli.assert_up_to_date(&inventory);
 }
 
-pub fn a_unit_of_an_earlier_version_is_rewritten_without_a_restart(lab: &mut Lab) {
-    let cli = Cli::new();
-    lab.use_default_cluster(&cli);
-    let inventory = cli.write_inventory(&Inventory::new().text());
-    let unit = "/etc/systemd/system/kafka-broker.service";
-    let text = lab.on(HOSTS[0], &format!("cat {unit}"));
-    lab.on(
-        HOSTS[0],
-        &format!(
-            r#"sed -i '/^OOMPolicy=/d; s|^ExecStart="[^"]*/start-java" |ExecStart=|' {unit}
-            rm /var/lib/sdtd/*/units/kafka-broker/start-java; systemctl daemon-reload"#
-        ),
-    );
-    let before = lab.unit_start_times();
-
-    cli.deploy(&inventory).assert_success();
-
-    assert_eq!(lab.on(HOSTS[0], &format!("cat {unit}")), text);
-    assert_eq!(lab.unit_start_times(), before);
-    cli.assert_up_to_date(&inventory);
-}
-
 fn wait_for_archives(lab: &Lab) {
     for host in HOSTS {
         wait_for(&format!("the class archive on {host}"), 300, || {

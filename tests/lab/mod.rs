@@ -47,6 +47,7 @@ mod roll;
 mod scale;
 mod security;
 mod service_guide;
+mod strangers;
 mod sudo;
 mod unreachable_hosts;
 mod upgrade;
@@ -106,7 +107,6 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     dashboard::actions_scale_rebalance_and_replace,
     roll::brokers_restart_one_at_a_time_and_the_controller_last,
     class_archive::a_stale_or_damaged_archive_only_costs_time,
-    class_archive::a_unit_of_an_earlier_version_is_rewritten_without_a_restart,
     host_faults::a_bad_setting_stops_the_roll_at_the_first_broker,
     lost_data::nothing_starts_on_an_empty_data_folder_by_itself,
     replace::a_dead_host_is_restored_under_load,
@@ -167,4 +167,9 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     weather::the_weather_example_survives_dead_hosts_and_a_restore,
     architectures::arm64_and_armhf_hosts_are_deployed_rolled_and_scaled,
     releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,
+    strangers::all_services::engines_refuse_strangers_and_other_sites,
+    strangers::all_services::stores_refuse_strangers_and_ask_for_logins,
+    strangers::firewall::only_allowed_clients_connect_while_the_cluster_changes,
+    strangers::firewall::sdtd_works_through_ssh_and_follows_new_addresses,
+    strangers::links::nothing_outside_is_read_or_changed,
 ];

@@ -455,3 +455,63 @@ fn a_service_is_removed_without_its_folder_and_without_its_footprint() {
         });
     }
 }
+
+/// Deploys a service, and all that it needs, with `security: on`.
+async fn deploy_closed(service: &str) -> Simulator {
+    let mut simulator = Simulator::new();
+    let others = inventory_without(&service.parse().unwrap(), &plans::catalog());
+    simulator.inventory = format!("security: on\n{others}{}", entry_of(service));
+    if service == "telegraf" {
+        simulator.inventory += "users: { telegraf: { read: [readings] } }\n";
+    }
+    prepare_hosts(&simulator);
+    for host in HOSTS {
+        simulator.edit_host(host, |state| {
+            state.time = sdtd_model::unix_time_seconds().cast_signed()
+        });
+    }
+    run_request(&mut simulator, &Request::default()).await;
+    simulator
+}
+
+async fn find_refusal(simulator: &mut Simulator) -> String {
+    let (session, _collected) = simulator.create_session();
+    let planned = prepare_plan(&session, &Request::default(), PackagePolicy::Fetch).await;
+    planned
+        .err()
+        .map(|error| error.to_string())
+        .unwrap_or_default()
+}
+
+#[test]
+fn security_stays_on_while_kept_data_need_a_certificate() {
+    with_paused_time(async {
+        let mut simulator = deploy_closed("postgresql").await;
+        simulator.inventory = simulator.inventory.replace(&entry_of("postgresql"), "");
+        run_request(&mut simulator, &Request::default()).await;
+
+        simulator.inventory = simulator.inventory.replace("security: on", "security: off");
+        let refusal = find_refusal(&mut simulator).await;
+        assert!(refusal.contains("kept data of postgresql"), "{refusal}");
+    });
+}
+
+#[test]
+fn a_store_of_a_closed_cluster_gets_no_login_while_its_clients_run() {
+    with_paused_time(async {
+        let mut simulator = deploy_closed("telegraf").await;
+        assert_eq!(find_refusal(&mut simulator).await, "");
+
+        for host in HOSTS {
+            simulator.edit_host(host, |state| {
+                let record = state
+                    .files
+                    .get_mut(&format!("{STATE_FOLDER}/record.json"))
+                    .unwrap();
+                record.text = record.text.replace("influxdb.password.exists", "earlier");
+            });
+        }
+        let refusal = find_refusal(&mut simulator).await;
+        assert!(refusal.contains("would refuse telegraf"), "{refusal}");
+    });
+}

@@ -68,7 +68,7 @@ impl Manifest {
     #[must_use]
     pub fn size(&self) -> u64 {
         let files = self.stores.iter().flat_map(StoreDump::files);
-        files.map(|file| file.size).sum()
+        files.map(|file| file.size).fold(0, u64::saturating_add)
     }
 }
 

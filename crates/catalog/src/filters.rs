@@ -8,7 +8,7 @@ use std::sync::Arc;
 use minijinja::value::{Rest, Value, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State};
 
-use sdtd_model::digest::{to_hex, uuid_from_text};
+use sdtd_model::digest::{sha256_hex, to_hex, uuid_from_text};
 use sdtd_model::format::{directives, properties, shell, systemd, xml, yaml};
 
 /// A template filter's name, help and example, and the function that adds it to a template engine.
@@ -134,6 +134,13 @@ pub(super) const FILTERS: &[TemplateFilter] = &[
         example: r#"{{ "ok" | hex }}"#,
         result: "6f6b",
         add: |env, name| env.add_filter(name, |text: String| to_hex(text.as_bytes())),
+    },
+    TemplateFilter {
+        name: "sha256",
+        help: "Writes the SHA-256 of a text as hexadecimal digits.",
+        example: r#"{{ ("abc" | sha256)[:8] }}"#,
+        result: "ba7816bf",
+        add: |env, name| env.add_filter(name, |text: String| sha256_hex(&text)),
     },
     TemplateFilter {
         name: "uuid",

@@ -32,6 +32,13 @@ pub struct LoadBalancedEndpoint {
     /// clients, such as the primary. Without it, these are all that accept connections.
     #[serde(default)]
     pub check: Option<Probe>,
+    /// The secret setting with the password that the load balancer asks of the user `admin`. For
+    /// pages that have no login of their own.
+    #[serde(default)]
+    pub password: Option<String>,
+    /// Whether the load balancer refuses requests that pages of other sites make.
+    #[serde(default)]
+    pub same_origin: bool,
     /// Seconds that a long-lived connection, such as a web socket, may be idle. Without it,
     /// the load balancer's own limit applies.
     #[serde(default, with = "OptionalSeconds")]

@@ -172,6 +172,8 @@ impl FolderTemplates {
 fn create_engine() -> Environment<'static> {
     let mut env = Environment::new();
     env.set_undefined_behavior(UndefinedBehavior::Strict);
+    // In instructions. It ends a loop that would run for hours after a second or two.
+    env.set_fuel(Some(10_000_000));
     // Each file format has a filter that escapes for it; a file's name decides nothing.
     env.set_auto_escape_callback(|_| AutoEscape::None);
     env.set_syntax(template_syntax());

@@ -9,10 +9,23 @@ use sdtd_model::security::SecurityPhase;
 use super::probe::{DriverAction, Probe};
 use super::release_line::names_version;
 
-/// A service's rules for `security: on`. The rules of its roles are in their `tls`.
+/// What a service lets strangers do, and its rules for `security: on`. The rules of its roles are in their `tls`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSecuritySpec {
+    /// What someone without a password or a certificate can do, by port, as the words after
+    /// "anyone can" (*template*, which has only `security` and the settings in `service`). `*` stands
+    /// for all other ports, `random` for those that the service chooses itself, and an empty text for
+    /// nothing. A port without a text counts as open, unless its role has `tls` and the phase is `closed`.
+    #[serde(default)]
+    pub exposure: IndexMap<String, String>,
+    /// The ports that listen only on the loopback address.
+    #[serde(default)]
+    pub local_ports: Vec<String>,
+    /// Whether the firewall lets its clients reach random ports too, for services whose clients
+    /// connect to the processes of a job. Otherwise only the cluster's hosts can.
+    #[serde(default)]
+    pub clients_use_random_ports: bool,
     /// Versions or lines with which security is refused.
     #[serde(default)]
     pub unsupported_versions: Vec<String>,
@@ -52,10 +65,6 @@ pub struct RoleTlsSpec {
     /// Whether a reload is enough for a new certificate; otherwise the instance restarts.
     #[serde(default)]
     pub reloads: bool,
-    /// The ports that strangers can still use in the phase `closed`, each with what they
-    /// can do there (*template*). An empty text means nothing.
-    #[serde(default)]
-    pub stays_open: IndexMap<String, String>,
     /// A probe whose "not yet" describes clients that were refused lately, for roles that
     /// log them. `status` shows it.
     #[serde(default)]

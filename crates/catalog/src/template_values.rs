@@ -226,6 +226,10 @@ pub struct EndpointValues {
     /// null if there is none.
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub check: Option<Probe>,
+    /// The setting of its service that has its password; null if the load balancer asks for none.
+    pub password: Option<String>,
+    /// Whether requests that pages of other sites make are refused.
+    pub same_origin: bool,
     /// Seconds that a long-lived connection may be idle; null for the load balancer's own limit.
     pub idle_timeout: Option<u64>,
     /// The instances behind it.

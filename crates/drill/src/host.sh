@@ -188,7 +188,9 @@ left() { [ ! -e "$dir/disk" ] || echo "@left $(free "$(cat "$dir/disk")")"; }
 # Takes all room that there is, again and again, by a file without a name: it goes with whoever has it open, be that by
 # a signal or with the power. $1 is the folder.
 hold() {
-  exec 9>>"$1/.sdtd-drill" && rm "$1/.sdtd-drill" || return 1
+  # The folder is a service's, which could have put a link at a name that it knows.
+  read -r name </proc/sys/kernel/random/uuid
+  exec 9>>"$1/.sdtd-drill-$name" && rm "$1/.sdtd-drill-$name" || return 1
   echo $$ >"$dir/holder"
   until [ "$(cat "$dir/id" 2>/dev/null)" != "$id" ]; do
     kib=$(free "$1")

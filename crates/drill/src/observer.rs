@@ -25,7 +25,7 @@ use super::topic_replicas::fetch_partitions;
 const PAUSE: Duration = Duration::from_millis(700);
 /// How long a port may take to answer.
 const PORT: Duration = Duration::from_millis(1500);
-/// How long a probe of the target may take. The peers are not watched meanwhile.
+/// How long a probe of the target may take, times `--patience`. The peers are not watched meanwhile.
 const ANSWER: Duration = Duration::from_secs(5);
 /// How long to wait for the expected effects of a fault that has no duration.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -281,7 +281,11 @@ impl<'a> TargetObserver<'a> {
         let prober = &self.context.prober;
         let role = prober.view.role_view(&self.target.id);
         for probe in role.iter().flat_map(|role| &role.ready) {
-            let answer = timeout(ANSWER, prober.probe_instance(probe, self.target)).await;
+            let answer = timeout(
+                ANSWER * prober.patience,
+                prober.probe_instance(probe, self.target),
+            )
+            .await;
             if !answer.is_ok_and(|answer| answer.is_yes()) {
                 return false;
             }

@@ -45,7 +45,8 @@ if IFS= read -r online 2>/dev/null </sys/devices/system/cpu/online; then # as in
 else cpus=$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1); fi
 say cpus "$cpus"
 while IFS="	 " read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status
-if [ "$v" = 0 ]; then say user root; else say user "$(id -un)"; fi
+uid=$v
+if [ "$uid" = 0 ]; then say user root; else say user "$(id -un)"; fi
 [ -d /run/systemd/system ] && [ -z "$pidfiles" ] && systemd=yes && say systemd yes
 
 # shellcheck disable=SC2086 # here and below: one word a line
@@ -85,14 +86,27 @@ if command -v getent >/dev/null; then
     wait
   fi
 fi
+# Whether a folder above a path may be a service's, as far as that shows without starting a process.
+needs_care() {
+  above=${1%/*}
+  while [ "$uid" = 0 ] && [ -n "$above" ]; do
+    # shellcheck disable=SC3067 # all our shells know -O
+    [ -O "$above" ] && [ ! -L "$above" ] || return 0
+    above=${above%/*}
+  done
+  return 1
+}
+
 # What the kernel tells of a process is as old as the process: that of `stat` tells the time.
-there=/proc/self/$nl texts='' folders=''
+there=/proc/self/$nl texts='' folders='' careful=''
 for p in $paths; do
   [ -L "$p" ] || [ -e "$p" ] || continue
   there=$there$p$nl
   [ ! -L "$p" ] || continue
   [ ! -d "$p" ] || folders=$folders$p$nl
-  [ -f "$p" ] && [ -s "$p" ] && [ -r "$p" ] && texts=$texts$p$nl
+  if [ -f "$p" ] && [ -s "$p" ] && [ -r "$p" ]; then
+    if needs_care "$p"; then careful=$careful$p$nl; else texts=$texts$p$nl; fi
+  fi
 done
 linked=''
 for p in $shared_files; do
@@ -160,6 +174,10 @@ set -f
       if (match(line, /^[^\/"\047 ]+/)) print "used\t" substr(line, 1, RLENGTH)
     }
   }' $texts others $others 2>/dev/null
+for p in $careful; do
+  (enter "${p%/*}" && read_here "${p##*/}") 2>/dev/null |
+    file=$p awk 'NR == 1 { print "text\t" ENVIRON["file"] } { print "|" $0 }'
+done
 for m in $markers; do [ -e "$m" ] && say marker "$m"; done
 
 proc() { # pid: seconds running (the kernel tells it in hundredths) and anonymous memory

@@ -27,4 +27,4 @@ pub use model::{
     ListeningPort, PLAINTEXT_FORMAT, RECORD_FORMAT, UnitFact,
 };
 pub use parse::{FactsError, parse_facts, parse_record, split_off_ledgers};
-pub use request::FactsRequest;
+pub use request::{FOLDER_FUNCTIONS, FactsRequest};

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::format::shell::quote;
 
+/// The shell functions with which root works below the folders of a service.
+pub const FOLDER_FUNCTIONS: &str = include_str!("folders.sh");
+
 /// The facts that a host is asked for: paths, disks, users, units, markers and host names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FactsRequest {
@@ -77,6 +80,7 @@ impl FactsRequest {
             let _ = writeln!(script, "{name}={}", quote(&all));
         }
 
+        script.push_str(FOLDER_FUNCTIONS);
         script.push_str(include_str!("facts.sh"));
         script
     }

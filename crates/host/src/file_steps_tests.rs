@@ -68,11 +68,11 @@ fn a_file_is_only_replaced_if_it_is_what_the_plan_was_made_for() {
 fn a_file_belongs_to_its_owner_before_it_has_its_name() {
     for test in ShellTest::in_each_shell() {
         test.write_program("id", "[ \"$1 $2\" = '-gn svc' ] && echo services");
-        let chown = "cd \"${0%/*}\" || exit\necho \"$1 $2 ${3##*/} $(stat -c %a \"$3\")\" >>asked\n[ ! -e refuses ]";
+        let chown = "echo \"$1 $2 ${3##*/} $(stat -c %a \"$3\")\" >>\"${0%/*}/asked\"\n[ ! -e \"${0%/*}/refuses\" ]";
         test.write_program("chown", chown);
         let steps = [file_step(&test, None, Some("svc"))];
         assert_eq!(run_steps(&test, &steps).0, [CHANGED]);
-        let asked = "-h svc:services file.sdtd-new 600\n";
+        let asked = "-h svc:services file.sdtd-new 640\n";
         assert_eq!(test.read("asked"), asked, "{}", test.shell_name());
         fs::remove_dir_all(test.path("etc")).unwrap();
         test.write("refuses", "");

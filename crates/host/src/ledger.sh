@@ -31,5 +31,5 @@ $above" ;; esac
   done
   mkdir -p "$state" || return 1
   [ -z "$above" ] || printf %s "$above" >>"$state/ledger" || return 1
-  { [ "$2" = internal ] || claim "$2" "$1"; } && mkdir -p "$1"
+  { [ "$2" = internal ] || claim "$2" "$1"; } && (enter "$1" create)
 }

@@ -65,6 +65,7 @@ pub use in_memory_host::InMemoryHost;
 pub use interactive_script::InteractiveScript;
 pub use local_machine::LocalMachine;
 pub use lock_request::LEASE;
+pub use log_tail::read_log_function;
 pub use package_upload::PackageUpload;
 pub use peer_keys::PEER_KEYS;
 pub use persistent_connections::PersistentConnections;

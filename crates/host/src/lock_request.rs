@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use sdtd_facts::FOLDER_FUNCTIONS;
 use sdtd_model::format::shell::quote;
 use sdtd_model::unix_time_seconds;
 
@@ -140,7 +141,7 @@ pub fn lock_script(state_paths: &HostStatePaths, request: &LockRequest) -> Strin
     };
 
     format!(
-        "lock={}\nowner={}\ndead={}\nlease={LEASE}\n{LEDGER}\n{PEER_KEYS}\n{}\n{}\n",
+        "lock={}\nowner={}\ndead={}\nlease={LEASE}\n{FOLDER_FUNCTIONS}\n{LEDGER}\n{PEER_KEYS}\n{}\n{}\n",
         quote(&format!("{}/lock", state_paths.state)),
         quote(&owner_to_json(owner)),
         quote(&owner_to_json(dead)),

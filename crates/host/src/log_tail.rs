@@ -8,10 +8,28 @@ use std::time::Duration;
 use sdtd_model::format::shell::quote;
 use sdtd_plan_model::InstanceView;
 
-use super::step_script::HostStatePaths;
+use super::step_script::{AS_SERVICE, HostStatePaths};
 
 /// Begins the line between the two logs, in which the host says from when on lines are wanted.
 const SINCE: &str = "@sdtd-since ";
+
+/// Returns the shell function `read_log FILE OPTION…`, which runs `tail` on a log of an instance.
+///
+/// It refuses a link. The service can still put one there a moment later, so root reads as its user.
+#[must_use]
+pub fn read_log_function(member: &InstanceView) -> String {
+    let user = quote(member.user.as_deref().unwrap_or_default());
+    format!(
+        r#"{AS_SERVICE}read_log() {{
+  file=$1; shift
+  if [ -L "$file" ] || [ -p "$file" ]; then echo "$file is not a plain file, and was not read"
+  elif [ "$(id -u)" = 0 ]; then as_service {user} tail "$@" "$file"
+  else tail "$@" "$file"
+  fi
+}}
+"#
+    )
+}
 
 /// Returns the script that prints the last `lines` of both logs.
 pub(super) fn log_tail_script(
@@ -22,7 +40,8 @@ pub(super) fn log_tail_script(
 ) -> String {
     let seconds = since.map(|since| since.as_secs());
     let log = quote(&member.log);
-    let mut script = format!("tail -n {lines} {log} 2>/dev/null\necho\n");
+    let mut script = read_log_function(member);
+    script += &format!("read_log {log} -n {lines} 2>/dev/null\necho\n");
 
     // By the host's clock, as its services write their logs.
     if let Some(seconds) = seconds {
@@ -32,7 +51,7 @@ pub(super) fn log_tail_script(
     if state_paths.pidfiles {
         let stem = member.log.strip_suffix(".log").unwrap_or(&member.log);
         let output_file = quote(&format!("{stem}.out"));
-        script += &format!("tail -n {lines} {output_file} 2>/dev/null\n");
+        script += &format!("read_log {output_file} -n {lines} 2>/dev/null\n");
     } else {
         let unit = quote(&member.unit);
         let since = seconds.map_or_else(String::new, |seconds| format!(" --since=-{seconds}s"));

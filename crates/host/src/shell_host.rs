@@ -29,7 +29,7 @@ use super::running_command::{RunningCommand, last_lines, read_all, read_lines};
 use super::script_log::{ScriptLog, describe_script, describe_steps};
 use super::ssh_connection::SshConnection;
 use super::step_result::{HookResult, StepResult};
-use super::step_script::{HostStatePaths, steps_script};
+use super::step_script::{AS_SERVICE, HostStatePaths, steps_script};
 use super::sudo::{self, AS_ROOT, SudoPassword};
 
 /// The longest that collecting facts may take. A small host under load has needed a quarter of it.
@@ -93,9 +93,7 @@ pub fn hook_command(member: &InstanceView, hook: &str) -> String {
         text.push_str(&format!("export {key}={}\n", quote(value)));
     }
     if let Some(user) = member.user.as_deref().map(quote) {
-        text.push_str(&format!(
-            "setpriv --reuid={user} --regid=\"$(id -gn {user})\" --init-groups "
-        ));
+        text.push_str(&format!("{AS_SERVICE}as_service {user} "));
     }
     text + &quote(&format!("{}/{hook}", member.hooks))
 }

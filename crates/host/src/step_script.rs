@@ -3,7 +3,7 @@
 //! A script has these parts, in order:
 //!
 //! 1. The host's paths, as variables.
-//! 2. The functions of `ledger.sh` and `steps.sh`.
+//! 2. The functions of `folders.sh`, `as_service.sh`, `ledger.sh` and `steps.sh`.
 //! 3. A function for each payload, such as `text_3`, which prints the file of step 3. Payloads may
 //!    be secret, so a script is never logged.
 //! 4. `main`, with one call of `step` for each step.
@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use sdtd_facts::FOLDER_FUNCTIONS;
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::format::shell::quote;
 use sdtd_plan_model::marked_block::{marked_block_begin_line, marked_block_end_line};
@@ -18,6 +19,9 @@ use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 /// The shell functions that maintain a host's ledger. They expect sdtd's folder in `$state`.
 pub(super) const LEDGER: &str = include_str!("ledger.sh");
+
+/// The shell functions that run a command as a service.
+pub(super) const AS_SERVICE: &str = include_str!("as_service.sh");
 
 /// Where sdtd keeps its own files on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +53,8 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
         String::new()
     };
     let _ = writeln!(text, "units={}", quote(&units));
+    text.push_str(FOLDER_FUNCTIONS);
+    text.push_str(AS_SERVICE);
     text.push_str(LEDGER);
     text.push_str(include_str!("steps.sh"));
 

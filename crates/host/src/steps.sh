@@ -27,27 +27,41 @@ add_user() {
 
 make_dir() { # path owner mode kind; `borrowed` is there already
   if [ "$4" = borrowed ]; then claim "borrowed $(stat -c '%a %U' "$1")" "$1"; else new_dir "$1" "$4"; fi &&
-    own "$2" "$1" && chmod "$3" "$1"
+    (enter "$1" && own "$2" . && chmod "$3" .)
 }
 
 sum() { [ -f "$1" ] && sha256sum <"$1" | cut -c 1-64; }
 
 # put_file path owner mode sum-before sum-after; the text comes from `text_of N` of the caller
 put_file() {
-  now=$(sum "$1"); now=${now:--}
-  if [ "$now" != "$4" ] && [ "$now" != "$5" ]; then
+  new_dir "${1%/*}" folder && (enter "${1%/*}" && put_file_here "$@")
+}
+
+put_file_here() { # the same; `any` as the sum before replaces whatever is there
+  name=./${1##*/}
+  if [ ! -f "$name" ] || { [ -L "$name" ] && belongs_to_service "$name"; }; then now=-
+  elif [ -n "$guarded" ]; then now=$(read_here "$name" | sha256sum | cut -c 1-64)
+  else now=$(sum "$name")
+  fi
+  if [ "$4" != any ] && [ "$now" != "$4" ] && [ "$now" != "$5" ]; then
     echo "$1 has changed since the plan was made" >&2
     return 101
   fi
-  new_dir "${1%/*}" folder || return 1
   [ "$now" != - ] || claim file "$1" || return 1
+
   # Nobody else reads it before its permissions are set: it may hold a secret.
-  (umask 077; "$6" >"$1.sdtd-new") && own "$2" "$1.sdtd-new" && chmod "$3" "$1.sdtd-new" && mv -f "$1.sdtd-new" "$1"
+  umask 077
+  rm -rf "$name.sdtd-new"
+  # shellcheck disable=SC3067,SC2016 # all our shells know -O; the inner shell has the arguments
+  if [ -n "$guarded" ] && [ ! -O . ]; then
+    "$6" | setpriv --reuid="$(stat -c %u .)" --regid="$(stat -c %g .)" --clear-groups --no-new-privs \
+      sh -c 'cat >"$1" && chmod "$2" "$1"' sh "$name.sdtd-new" "$3"
+  else "$6" >"$name.sdtd-new" && chmod "$3" "$name.sdtd-new"
+  fi && own "$2" "$name.sdtd-new" && mv -fT "$name.sdtd-new" "$name"
 }
 
-put_key() { # path owner text-function; it replaces any key, since no plan knows the one before
-  old_key=$(sum "$1")
-  put_file "$1" "$2" 0600 "${old_key:--}" - "$3"
+put_key() { # path owner text-function; no plan knows the key before
+  put_file "$1" "$2" 0600 any - "$3"
 }
 
 # put_block path begin end text-function, which prints nothing where the block shall go. All other lines stay byte for
@@ -178,7 +192,8 @@ unpack_new() { # the same
 
 fill_tree() { # archive gzip strip tree owner tools-function
   tar -x ${2:+-z} --no-same-owner --strip-components="$3" -C "$4" -f "$1" || return 1
-  chmod -R a+rX "$4" || return 1 # whoever packed it may have kept it to themselves
+  # Whoever packed it may have kept it to themselves, or opened it to all.
+  chmod -R a+rX,go-w,ug-s "$4" || return 1
   "$6" "$4" || return 1
   [ -z "$5" ] || chown -R "$5:$(id -gn "$5")" "$4"
 }
@@ -263,7 +278,7 @@ once() {
   (
     unset SDTD_RESUMED
     [ -z "$resumed" ] || export SDTD_RESUMED=1
-    "$5" && as "$2" timeout "$3" "$4" >&2
+    "$5" && as_service "$2" timeout "$3" "$4" >&2
   )
   code=$?
   [ "$code" != 124 ] || echo "it was not finished within $3 s" >&2
@@ -272,13 +287,6 @@ once() {
   code=$?
   exec 8<&-
   return "$code"
-}
-
-as() { # user command...
-  u=$1; shift
-  if [ -z "$u" ] || [ "$u" = "$(id -un)" ]; then "$@"
-  else setpriv --reuid="$u" --regid="$(id -gn "$u")" --init-groups "$@"
-  fi
 }
 
 unit() { # change unit seconds-to-stop
@@ -331,11 +339,17 @@ stop_pid_unit() { # seconds
 
 settled() { cp -f "$state/units/$1/wanted" "$state/units/$1/running"; }
 
+# remove_in folder command...: what lies behind a service's link is not the cluster's, and stays.
+remove_in() (
+  enter "$1"
+  case $? in 0) shift; "$@" ;; 3) ;; *) exit 1 ;; esac
+)
+
 remove() { # path
   [ -e "$1" ] || [ -L "$1" ] || { disclaim path "$1"; return 100; }
   if [ -d "$1" ] && [ ! -L "$1" ] && has_mounts "$1"; then
-    clear_around_mounts "$1" "$(stat -c %U "$1")" || return 1
-  else rm -rf "$1" "$1.sdtd-new" || return 1
+    remove_in "$1" clear_around_mounts "$(stat -c %U "$1")" || return 1
+  else remove_in "${1%/*}" rm -rf "./${1##*/}" "./${1##*/}.sdtd-new" || return 1
   fi
   disclaim path "$1"
 }
@@ -349,13 +363,14 @@ has_mounts() { # folder
   return 1
 }
 
-# Empties a folder with mounted disks. Of what lies at the top of such a disk only what the service's user owns is
+# Empties the current folder, with mounted disks. Of what lies at the top of such a disk only what the service's user owns is
 # removed: `lost+found` and other people's files stay, and so do the mount points.
-clear_around_mounts() { # folder owner
-  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    [ -e "$entry" ] || [ -L "$entry" ] || continue
-    if [ -d "$entry" ] && [ ! -L "$entry" ] && has_mounts "$entry"; then (clear_around_mounts "$entry" "$2") || return 1
-    elif [ "$(stat -c %U "$entry")" = "$2" ]; then rm -rf "$entry" || return 1
+clear_around_mounts() { # owner
+  for entry in * .[!.]* ..?*; do
+    [ -e "./$entry" ] || [ -L "./$entry" ] || continue
+    if [ -d "./$entry" ] && [ ! -L "./$entry" ] && has_mounts "$PWD/$entry"; then
+      remove_in "$PWD/$entry" clear_around_mounts "$1" || return 1
+    elif [ "$(stat -c %U "./$entry")" = "$1" ]; then rm -rf "./$entry" || return 1
     fi
   done
 }
@@ -367,13 +382,19 @@ require_empty() { # folder
 }
 
 remove_empty() { # folder or file
-  if [ -f "$1" ]; then [ ! -s "$1" ] && rm -f "$1"; else [ ! -e "$1" ] || rmdir "$1" 2>/dev/null; fi || return 100
+  if [ -f "$1" ]; then [ ! -s "$1" ] && remove_in "${1%/*}" rm -f "./${1##*/}"
+  else [ ! -e "$1" ] || remove_in "${1%/*}" rmdir "./${1##*/}" 2>/dev/null
+  fi || return 100
   disclaim path "$1"
 }
 
 give_back() { # path mode owner
   [ -d "$1" ] || { disclaim path "$1"; return 100; }
-  find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} + && chmod "$2" "$1" && { own "$3" "$1" || :; } && disclaim path "$1"
+  remove_in "$1" give_back_here "$2" "$3" && disclaim path "$1"
+}
+
+give_back_here() { # mode owner
+  find . -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} + && chmod "$1" . && { own "$2" . || :; }
 }
 
 remove_user() { # name

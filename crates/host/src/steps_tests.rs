@@ -15,6 +15,8 @@ use crate::step_script::{HostStatePaths, steps_script};
 /// The functions, in a folder in which the host's state is kept too.
 const STEPS: &str = concat!(
     "state=$PWD/state\n",
+    include_str!("../../facts/src/folders.sh"),
+    include_str!("as_service.sh"),
     include_str!("ledger.sh"),
     include_str!("steps.sh")
 );
@@ -469,6 +471,7 @@ fn a_step_of_another_user_runs_as_that_user() {
             "id",
             "case $* in '-gn svc') echo services ;; -un) echo me ;; esac",
         );
+        test.write_program("unshare", "exit 1");
         test.write_program("setpriv", "echo \"$*\" >\"${0%/*}/asked\"");
         test.write_program("hook", "echo ran >ran");
         let mut step = once_step(&test, "done", "hook", &[]);
@@ -478,7 +481,7 @@ fn a_step_of_another_user_runs_as_that_user() {
         *user = Some("svc".to_owned());
         assert_eq!(run_steps(&test, &[step]).0, ["@sdtd 1 changed"]);
         let asked = test.read("asked");
-        let user = "--reuid=svc --regid=services --init-groups timeout 20 ";
+        let user = "--reuid=svc --regid=services --init-groups --no-new-privs --bounding-set=-all timeout 20 ";
         assert!(asked.starts_with(user), "{}: {asked}", test.shell_name());
         assert!(!test.path("ran").exists(), "{}", test.shell_name());
     }

@@ -37,6 +37,7 @@ pub use model::cluster::{
     VersionChoice,
 };
 pub use model::endpoints::PlacedEndpoint;
+pub use model::firewall::Firewall;
 pub use model::process::{ExtraFile, FileSource, ProcessOptions};
 pub use model::security::{ClusterSecurity, SecuritySwitch};
 pub use read::host_list::parse_host_list;
@@ -54,4 +55,4 @@ pub use write::draft::{DraftHosts, InventoryDraft};
 pub use write::redact::{RedactedInventory, redact_inventory};
 pub use write::{edit, host_replacement};
 pub use yaml::tree as yaml_tree;
-pub use yaml::variables::InventoryVariables;
+pub use yaml::variables::{InventoryVariables, VariableUse, list_variable_uses};

@@ -21,7 +21,7 @@ use crate::diagnostics::missing_space::explain_missing_space;
 use crate::model::cluster::Cluster;
 use crate::model::security::SecuritySwitch;
 use crate::read::reader::{InventoryReader, ReadContext, describe_value};
-use crate::read::{apps, folder_setting, hosts, jobs, security, services, topics};
+use crate::read::{apps, firewall, folder_setting, hosts, jobs, security, services, topics};
 use crate::rules::cluster::check_rules;
 use crate::schema::keys;
 use crate::yaml::tree::{self, SourceSpan, YamlNode, YamlValue};
@@ -276,6 +276,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     let topics = topics::read_topics(reader, root, &services);
     let jobs = jobs::read_jobs(reader, root, &services);
     let security = security::read_security(reader, root, &services);
+    let firewall = firewall::read_firewall(reader, root, &hosts, &services);
     let drills = read_drills_allowed(reader, root);
 
     Some(Cluster {
@@ -287,6 +288,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
         jobs,
         apps: BTreeMap::new(),
         security,
+        firewall,
         drills,
         replaced: BTreeMap::new(),
         renamed: BTreeMap::new(),

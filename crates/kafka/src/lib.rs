@@ -37,6 +37,8 @@ mod direct_access;
 mod drill;
 pub mod driver;
 pub mod dynamic_config;
+#[doc(hidden)]
+pub mod fuzzing;
 mod health;
 mod health_probe;
 mod kraft;

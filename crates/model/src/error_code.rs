@@ -921,9 +921,9 @@ error_codes! {
         remedy: "`sdtd security` shows the state and the next command.",
     }
     PortsStayOpen "SDTD-SECURITY-03" {
-        title: "Some ports stay open with security on",
-        cause: "A service can't use TLS or logins on these ports, or another service needs plaintext there.",
-        remedy: "Allow only hosts that you trust to reach them, with a firewall or a VPN.",
+        title: "A service can be used without a login",
+        cause: "It has no login, `security: on` is not set, or another service needs it open.",
+        remedy: "Let only machines that you trust connect, with `firewall:` in the inventory (docs/firewall.md).",
     }
     SecretsUnusable "SDTD-SECURITY-04" {
         title: "The secrets can't be read or saved",

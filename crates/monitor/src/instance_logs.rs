@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 
+use sdtd_host::read_log_function;
 use sdtd_model::format::shell::quote;
 use sdtd_plan_model::InstanceView;
 use sdtd_run::exec::log_excerpt::{compile_patterns, select_log_lines};
@@ -34,20 +35,21 @@ pub struct ExitDiagnosis {
     pub log: Vec<String>,
 }
 
-/// Returns a line of shell that sets `log` to an instance's log file, or to its `.out` file if the
-/// log does not exist.
+/// Returns shell code that defines `read_log`, and sets `log` to an instance's log file, or to its
+/// `.out` file if the log does not exist.
 #[must_use]
 pub fn log_choice_script(instance: &InstanceView) -> String {
     // A local host has no journal: the standard output is in a file beside the log.
     let path = quote(&instance.log);
-    format!("log={path}; [ -e \"$log\" ] || log=${{log%.log}}.out")
+    let function = read_log_function(instance);
+    format!("{function}log={path}; [ -e \"$log\" ] || log=${{log%.log}}.out")
 }
 
 /// Returns a script that prints the end of an instance's log file, or else of its journal.
 #[must_use]
 pub fn log_tail_script(instance: &InstanceView, lines: usize) -> String {
     format!(
-        "{}\nif [ -e \"$log\" ]; then tail -n {lines} \"$log\"; \
+        "{}\nif [ -e \"$log\" ]; then read_log \"$log\" -n {lines}; \
          else journalctl --no-pager -q -o cat -n {lines} -u {}; fi </dev/null 2>&1",
         log_choice_script(instance),
         quote(&instance.unit)

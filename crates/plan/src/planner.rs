@@ -20,21 +20,23 @@ use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, HostFacts};
-use sdtd_inventory::Cluster;
+use sdtd_inventory::{Cluster, Firewall};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
 use sdtd_plan_model::{Plan, ResourceChange, Wave};
 
 use crate::check;
+use crate::check::exposure::exposure_warning;
 use crate::check::memory_budget::memory_budgets;
 use crate::check::placement_conflicts::placement_conflicts;
-use crate::check::security_notes::{open_port_warning, pending_security_notes};
+use crate::check::security_notes::pending_security_notes;
 use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::DesiredFile;
 use crate::desired::initialized_data::InitializedData;
 use crate::host_releases::release_change_warnings;
 use crate::hosts::current_instances::valid_records;
+use crate::hosts::firewall::deployed_firewall;
 use crate::hosts::renamed;
 use crate::input::plan_basis::plan_basis;
 use crate::input::roll_options;
@@ -62,7 +64,7 @@ use crate::transitions::host_replacement;
 use crate::transitions::migrations;
 use crate::transitions::migrations::MigrationPhase;
 use crate::transitions::relocation::{is_relocated, relocation_warning};
-use crate::transitions::secret_settings::fixed_secret_refusals;
+use crate::transitions::secret_settings::{fixed_secret_refusals, new_login_refusals};
 use crate::transitions::security_steps::{security_change_refusal, with_security_steps};
 use crate::transitions::version_advice::support_warnings;
 use crate::transitions::versions;
@@ -94,6 +96,7 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
 fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut refused = migrations::migration_refusals(input);
     refused.extend(removal_refusals(input));
+    refused.extend(new_login_refusals(input));
     refuse_if_any(refused)?;
 
     let phases = with_security_steps(input, migrations::migration_phases(input))
@@ -157,8 +160,10 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     warnings.retain(|check| is_worth_a_warning(check, input, &plan));
     plan.warnings
         .extend(check::problems_with_verdict(&warnings, CheckVerdict::Warn));
-    if let Some(last) = phases.last() {
-        plan.warnings.extend(open_port_warning(PlanInput {
+    if let Some(last) = phases.last()
+        && changes_exposure(input, &last.cluster)
+    {
+        plan.warnings.extend(exposure_warning(PlanInput {
             cluster: &last.cluster,
             ..input
         })?);
@@ -177,6 +182,21 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         "the plan is complete"
     );
     Ok(plan)
+}
+
+/// Whether a plan adds a service, or changes security or the firewall. With every plan, the list of
+/// what is open would hide what is new.
+fn changes_exposure(input: PlanInput<'_>, at_end: &Cluster) -> bool {
+    let deployed = deployed_firewall(input.cluster, input.facts);
+    at_end.security.previous.is_some()
+        || at_end.services.keys().any(|name| {
+            let clients =
+                |firewall: &Option<Firewall>| firewall.as_ref().map(|one| one.clients_of([name]));
+            !input
+                .records()
+                .any(|record| record.has_deployed(name.as_str()))
+                || clients(&deployed) != clients(&at_end.firewall)
+        })
 }
 
 fn input_of_phase<'a>(

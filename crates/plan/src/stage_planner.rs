@@ -26,6 +26,7 @@ use crate::operations::clean_up::{
 };
 use crate::operations::data_lists::{DataFolderLists, push_data_folder_records};
 use crate::operations::destroy::{DataRemoval, push_leaving_host_cleanup, removal_batch};
+use crate::operations::firewall::push_firewall_changes;
 use crate::operations::host_preparation::{RecordTexts, push_host_preparation, record_texts};
 use crate::operations::obsolete_roles::push_obsolete_role_removal;
 use crate::operations::package_installation::push_package_installation;
@@ -230,6 +231,7 @@ fn stage_waves(
     push_host_preparation(stage, &first_records, &mut found)?;
     push_replaced_host_shutdown(stage, &mut found);
     let previous = push_rollback_state(stage, &mut found);
+    push_firewall_changes(stage, &mut found)?;
     push_package_installation(stage, &mut found)?;
     push_obsolete_role_removal(stage, &mut found);
 

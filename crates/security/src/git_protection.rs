@@ -33,6 +33,8 @@ pub(crate) fn exclude_file(folder: &Path, name: &str) -> io::Result<()> {
 /// Returns `None` if git fails, which is also how it answers no.
 fn run_git(folder: &Path, args: &[&str]) -> Option<String> {
     let output = Command::new("git")
+        // A repository that came with the inventory could name a program there.
+        .args(["-c", "core.fsmonitor="])
         .args(args)
         .current_dir(folder)
         .output()

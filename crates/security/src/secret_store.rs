@@ -56,6 +56,15 @@ impl SecretStore {
         })
     }
 
+    /// Creates a store that has no secrets, without reading its source.
+    #[must_use]
+    pub fn unread(source: SecretsSource) -> Self {
+        Self {
+            source,
+            stored: ClusterSecrets::default(),
+        }
+    }
+
     /// Returns the secrets as they were last read or saved, without reading them again.
     #[must_use]
     pub fn secrets(&self) -> &ClusterSecrets {

@@ -4,16 +4,17 @@
 //! values are masked in all output.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use sdtd_catalog::Catalog;
 use sdtd_inventory::{
     FindingSeverity, FindingStyle, InventoryError, InventoryVariables, LoadedInventory,
-    ReadContext, find_secrets_source,
+    ReadContext, VariableUse, find_secrets_source, list_variable_uses,
 };
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::secret::secret_parts;
+use sdtd_model::security::SecretsSource;
 use sdtd_plan::PlanInput;
 use sdtd_plan::transitions::secret_settings::secrets_to_mask;
 use sdtd_run::fleet::assign_local_roots;
@@ -24,6 +25,7 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::report::{self, Output};
 
 use super::last_inventory::find_inventory;
+use super::trust::FolderTrust;
 use super::user_folders::UserFolders;
 
 /// Loads the built-in catalog, extended by the folders of `--templates`.
@@ -53,12 +55,38 @@ pub fn open_inventory(
     open_edited_inventory(global, inventory, |_, text| Ok(text.to_owned()))
 }
 
+/// Like [`open_inventory`], for a command that contacts no host. It runs no command of the inventory,
+/// so variables that one would print get a placeholder.
+pub fn open_inventory_offline(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+) -> Result<OpenedInventory, CommandFailure> {
+    open_for(Purpose::Look, global, inventory, |_, text| {
+        Ok(text.to_owned())
+    })
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Look,
+    ContactHosts,
+}
+
 /// Like [`open_inventory`], but applies `edit` to the text in memory. The file stays as it is.
 ///
 /// # Errors
 /// `Usage` if the inventory is missing or invalid, `Refused` if the edit makes it invalid, and the
 /// error of `edit`.
 pub fn open_edited_inventory(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    edit: impl FnOnce(&Catalog, &str) -> Result<String, CommandFailure>,
+) -> Result<OpenedInventory, CommandFailure> {
+    open_for(Purpose::ContactHosts, global, inventory, edit)
+}
+
+fn open_for(
+    purpose: Purpose,
     global: &GlobalArgs,
     inventory: &InventoryArg,
     edit: impl FnOnce(&Catalog, &str) -> Result<String, CommandFailure>,
@@ -70,17 +98,37 @@ pub fn open_edited_inventory(
     let mut env: InventoryVariables = std::env::vars().collect();
     // A pipe can be read only once. The loader reports a file that can't be read.
     let first_text = std::fs::read_to_string(&path).ok();
-    let secret_store = open_secret_store(
-        &path,
-        first_text.as_deref().unwrap_or_default(),
-        &catalog,
-        &env,
-    )?;
-    env.extend(
-        secret_store
-            .iter()
-            .flat_map(|store| store.secrets().variables.clone()),
-    );
+    let written = first_text.as_deref().unwrap_or_default();
+    let absolute_path = std::path::absolute(&path).unwrap_or_default();
+    let context = ReadContext {
+        catalog: &catalog,
+        variables: &env,
+        folder: absolute_path.parent().unwrap_or(&absolute_path),
+    };
+    let trust = FolderTrust::new(global, &dirs, context.folder);
+
+    let uses = list_variable_uses(written);
+    let secret_store = match find_secrets_source(written, &context) {
+        None => None,
+        Some(source @ SecretsSource::Command { .. }) if purpose == Purpose::Look => {
+            for VariableUse { name, .. } in uses.iter().filter(|one| !one.has_default) {
+                env.entry(name.clone())
+                    .or_insert_with(|| format!("secret-not-read-{name}"));
+            }
+            Some(SecretStore::unread(source))
+        }
+        Some(source) => {
+            trust.check_secrets(&source)?;
+            let store = SecretStore::open(source)
+                .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
+            report::hide_secrets(store.secrets().values_to_mask());
+            env.extend(store.secrets().variables.clone());
+            Some(store)
+        }
+    };
+    let secret_uses = uses.iter().filter(|one| one.may_be_secret);
+    let values = secret_uses.filter_map(|one| env.get(&one.name));
+    report::hide_secrets(values.flat_map(|value| secret_parts(value)).collect());
 
     let read = |text: Option<&str>| {
         let loaded = sdtd_inventory::load_inventory(&path, text, &catalog, &env);
@@ -103,6 +151,9 @@ pub fn open_edited_inventory(
     catalog.add_apps(&loaded.cluster.apps).map_err(|e| {
         CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
     })?;
+    if purpose == Purpose::ContactHosts {
+        trust.check_hosts(&loaded.cluster)?;
+    }
     assign_local_roots(&mut loaded.cluster, &dirs.data);
     report::hide_secrets(secrets_to_mask(PlanInput::of_facts(
         &loaded.cluster,
@@ -116,30 +167,6 @@ pub fn open_edited_inventory(
         catalog,
         dirs,
     })
-}
-
-/// Opens the secret store that an inventory's text names, and masks its values in all output.
-/// Returns `None` if the text can't be parsed.
-fn open_secret_store(
-    path: &Path,
-    text: &str,
-    catalog: &Catalog,
-    variables: &InventoryVariables,
-) -> Result<Option<SecretStore>, CommandFailure> {
-    let path = std::path::absolute(path).unwrap_or_default();
-    let context = ReadContext {
-        catalog,
-        variables,
-        folder: path.parent().unwrap_or(&path),
-    };
-    let Some(source) = find_secrets_source(text, &context) else {
-        return Ok(None);
-    };
-
-    let store = SecretStore::open(source)
-        .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
-    report::hide_secrets(store.secrets().values_to_mask());
-    Ok(Some(store))
 }
 
 /// Converts the errors of an inventory into a usage error: one problem for each with `--json`, else

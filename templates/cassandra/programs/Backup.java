@@ -25,6 +25,8 @@ import java.io.OutputStream;
 import java.nio.ByteBuffer;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -83,6 +85,7 @@ public class Backup {
         var options = new QueryOptions().setConsistencyLevel(ConsistencyLevel.QUORUM).setFetchSize(500).setMetadataEnabled(false);
         var builder = Cluster.builder().addContactPoint(args[1]).withPort(Integer.parseInt(args[2]))
                 .withProtocolVersion(ProtocolVersion.V4).withoutMetrics().withQueryOptions(options)
+                .withCredentials("admin", Files.readAllLines(Path.of(args[4])).get(0))
                 .withMaxSchemaAgreementWaitSeconds(120)
                 .withSocketOptions(new SocketOptions().setConnectTimeoutMillis(30_000).setReadTimeoutMillis(180_000));
         try {

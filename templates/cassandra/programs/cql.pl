@@ -9,7 +9,7 @@ use IO::Socket::INET;
 
 my %consistency_code = (ONE => 1, QUORUM => 4);
 my ($hosts, $consistency, @statements) = @ARGV;
-my $server;
+my ($server, $needs_login);
 
 sub read_bytes {
     my ($length) = @_;
@@ -26,13 +26,19 @@ sub request {
     my $answer = read_bytes($length);
     $answer = (unpack 'n/(n/a) a*', $answer)[-1] if $flags & 8;    # without the warnings
     die +(unpack 'N n/a', $answer)[1], "\n" if $answer_opcode == 0;
-    die "it requires a login\n" if $answer_opcode == 3;
+    $needs_login = 1 if $answer_opcode == 3;
     return $answer;
 }
 
-# Prints rows of texts, with tabs between the columns.
-sub print_rows {
-    my (undef, $columns, undef, undef, $rest) = unpack 'N N n/a n/a a*', shift;
+# Runs a statement. Returns its rows, which must be of texts, with tabs between the columns.
+sub query {
+    my ($statement, $level) = @_;
+    alarm 30;
+    my ($kind, $result) = unpack 'N a*', request(7, pack 'N/a* n C', $statement, $consistency_code{$level // 'ONE'}, 0);
+    return if $kind != 2;
+
+    my @lines;
+    my (undef, $columns, undef, undef, $rest) = unpack 'N N n/a n/a a*', $result;
     (undef, undef, $rest) = unpack 'n/a n a*', $rest for 1 .. $columns;    # their names and types
     (my $rows, $rest) = unpack 'N a*', $rest;
     for (1 .. $rows) {
@@ -41,23 +47,51 @@ sub print_rows {
             my $length = unpack 'l>', substr $rest, 0, 4, '';
             push @values, $length < 0 ? '' : substr $rest, 0, $length, '';
         }
-        print join("\t", @values), "\n";
+        push @lines, join "\t", @values;
     }
+    return @lines;
+}
+
+sub literal { return "'" . $_[0] =~ s/'/''/gr . "'" }
+
+sub connect_as {
+    my ($host, $user, $password) = @_;
+    alarm 10;
+    $needs_login = 0;
+    $server = IO::Socket::INET->new(PeerAddr => $host, PeerPort => $ENV{SDTD_PORT_CQL}, Timeout => 5) or die "$!\n";
+    request(1, pack 'n (n/a*)2', 1, 'CQL_VERSION', '3.0.0');
+    request(15, pack 'N/a*', "\0$user\0$password") if $needs_login;
+    return 1;
+}
+
+# Every Cassandra begins with the login `cassandra`, whose password is known. It is replaced here, so no server counts as
+# ready before that.
+sub log_in {
+    my ($host) = @_;
+    open my $file, '<', $0 =~ s/[^\/]*\z/password/r or die "the password can't be read: $!\n";
+    chomp(my $password = <$file>);
+    if (!eval { connect_as($host, 'admin', $password) }) {
+        die $@ if $@ !~ /password are incorrect/;
+        connect_as($host, 'cassandra', 'cassandra');
+        query('create role if not exists admin with superuser = true and login = true and password = ' . literal($password));
+        connect_as($host, 'admin', $password);
+    }
+    return 1 if !$needs_login || !grep { /true/ } query("select json can_login from system_auth.roles where role = 'cassandra'");
+
+    # A cluster that began with one server has one replica of the logins. Writing them again gives them to the new ones.
+    my @roles = query("select json * from system_auth.roles where role = 'admin'");
+    query("alter keyspace system_auth with replication = {'class': 'SimpleStrategy', 'replication_factor': 3}");
+    query('insert into system_auth.roles json ' . literal($_)) for @roles;
+    query("update system_auth.roles set can_login = false, is_superuser = false, salted_hash = null where role = 'cassandra'");
+    return 1;
 }
 
 $SIG{ALRM} = sub { die "there is no answer\n" };
 for my $host (split ' ', $hosts) {
-    last if eval {
-        alarm 10;
-        $server = IO::Socket::INET->new(PeerAddr => $host, PeerPort => $ENV{SDTD_PORT_CQL}, Timeout => 5) or die;
-        request(1, pack 'n (n/a*)2', 1, 'CQL_VERSION', '3.0.0');
-        1;
-    };
+    last if eval { log_in($host) };
     undef $server;
 }
-$server or die "no server accepts clients: $hosts\n";
+$server or die "no server accepts clients: $hosts: $@";
 for my $statement (@statements) {
-    alarm 30;
-    my ($kind, $result) = unpack 'N a*', request(7, pack 'N/a* n C', $statement, $consistency_code{$consistency}, 0);
-    print_rows($result) if $kind == 2;
+    print "$_\n" for query($statement, $consistency);
 }

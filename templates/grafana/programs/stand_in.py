@@ -223,6 +223,9 @@ def count_postgresql_rows(address, statement, **login):
 
 def count_influxdb_rows(source, statement):
     """Runs a statement in InfluxDB. Returns the number of rows with a value; `GROUP BY time` also gives empty ones."""
+    parameters = {"db": source["jsonData"]["dbName"], "q": statement}
+    if "user" in source:
+        parameters.update(u=source["user"], p=source["secureJsonData"]["password"].replace("$$", "$"))
     url = urllib.parse.urlsplit(source["url"])
     if url.scheme == "https":
         context = ssl.create_default_context(cadata=source["secureJsonData"]["tlsCACert"])
@@ -231,7 +234,7 @@ def count_influxdb_rows(source, statement):
         connection = http.client.HTTPConnection(url.netloc, timeout=TIMEOUT)
     try:
         with contextlib.closing(connection):
-            connection.request("GET", "/query?" + urllib.parse.urlencode({"db": source["jsonData"]["dbName"], "q": statement}))
+            connection.request("GET", "/query?" + urllib.parse.urlencode(parameters))
             response = connection.getresponse()
             if response.status >= 500:
                 raise QueryError(f"{url.netloc} answers with the status {response.status}")

@@ -16,7 +16,8 @@ import time
 import urllib.parse
 
 with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "control.json"), encoding="utf-8") as settings:
-    ADDRESS = json.load(settings)["address"]
+    SETTINGS = json.load(settings)
+ADDRESS = SETTINGS["address"]
 # Without a condition, a query can leave out points of the future.
 ALL_TIMES = "WHERE time <= 9223372036854775806"
 # A field can have another type in each shard. A query returns the first of these.
@@ -31,7 +32,7 @@ STAGED = "sdtd_staged_"
 def send_request(path, parameters, body=None):
     """Returns the response to a request; ends the program if that is refused."""
     connection = http.client.HTTPConnection(ADDRESS, timeout=1800)
-    connection.request("POST", path + "?" + urllib.parse.urlencode(parameters), body)
+    connection.request("POST", path + "?" + urllib.parse.urlencode(dict(parameters, u="admin", p=SETTINGS["password"])), body)
     response = connection.getresponse()
     if response.status >= 300:
         sys.exit("InfluxDB refused a request: " + response.read().decode().strip())

@@ -10,6 +10,8 @@ The port has two paths, which answer 200 for yes and 503 for no:
 /started  InfluxDB answers, and has its databases.
 /current  It also has a point as new as the newest one that another server had some seconds ago. Only the measurements
           that Telegraf writes count. If no other server answers, this one is the best there is, so it is current.
+
+/version has the version of InfluxDB, which itself tells it only after a login.
 """
 
 import http.client
@@ -40,9 +42,10 @@ def read_settings():
 
 def query(address, statement, database="", timeout=10):
     """Runs a statement on a server. Returns the rows of all series, with times in nanoseconds."""
+    parameters = {"q": statement, "db": database, "epoch": "ns", "u": "admin", "p": read_settings()["password"]}
     connection = http.client.HTTPConnection(address, timeout=timeout)
     try:
-        connection.request("POST", "/query?" + urllib.parse.urlencode({"q": statement, "db": database, "epoch": "ns"}))
+        connection.request("POST", "/query?" + urllib.parse.urlencode(parameters))
         answer = json.load(connection.getresponse())
     except (OSError, ValueError, http.client.HTTPException) as error:
         raise QueryError(f"{address} does not answer: {error}") from error
@@ -50,13 +53,25 @@ def query(address, statement, database="", timeout=10):
         connection.close()
     result = answer.get("results", [answer])[0]
     if "error" in result:
-        raise QueryError(f"{address} refused `{statement}`: {result['error']}")
+        raise QueryError(f"{address} refused `{statement.partition(' WITH PASSWORD')[0]}`: {result['error']}")
     return [row for series in result.get("series", []) for row in series.get("values", [])]
 
 
 def quote_name(name):
     """Returns the name of a database or measurement as InfluxQL writes it."""
     return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def create_admin(settings):
+    """Creates the user `admin`. It exists without security too, so that no client is refused when logins begin."""
+    password = settings["password"].replace("\\", "\\\\").replace("'", "\\'")
+    try:
+        query(settings["address"], f"CREATE USER admin WITH PASSWORD '{password}' WITH ALL PRIVILEGES")
+    except QueryError as error:
+        # Somebody has created it with another password, while there were no logins.
+        if "already exists" in str(error):
+            query(settings["address"], "DROP USER admin")
+        raise
 
 
 def create_databases(settings):
@@ -93,6 +108,7 @@ def next_state(settings, state):
     time.sleep(ALLOWED_DELAY[state])
     try:
         if state == STARTING:
+            create_admin(settings)
             create_databases(settings)
         query(settings["address"], "SHOW DATABASES")
         if target and not newest_time(settings, settings["address"], f"time >= {target}", timeout=10):
@@ -116,16 +132,19 @@ class StateServer(socketserver.ThreadingTCPServer):
 
 
 class StateHandler(http.server.BaseHTTPRequestHandler):
-    """Answers `/started` and `/current`."""
+    """Answers `/started`, `/current` and `/version`."""
 
     timeout = 5
 
     def do_GET(self):
         state = self.server.state
-        holds = state != STARTING if self.path == "/started" else state == CURRENT
+        holds = state == CURRENT if self.path == "/current" else state != STARTING
+        text = f"the server {state}"
+        if holds and self.path == "/version":
+            text = json.dumps(query(read_settings()["address"], "SHOW DIAGNOSTICS FOR 'build'"))
         self.send_response(200 if holds else 503)
         self.end_headers()
-        self.wfile.write(f"the server {state}\n".encode())
+        self.wfile.write(f"{text}\n".encode())
 
     def log_message(self, *arguments):
         """Keeps the checks out of the log."""

@@ -7,6 +7,7 @@ control.py reload            applies changed settings that need no restart
 control.py create-databases  creates the missing databases of databases.json and their owners, on the primary
 control.py drop-users        drops the users in $SDTD_PATHS and their databases, on the primary
 control.py hand-over         makes a standby the primary, if this server is the primary
+control.py set-acls          gives the existing nodes in ZooKeeper the ACL that Patroni gives new ones
 control.py check-settings    fails if PostgreSQL has rejected a setting, or runs without it
 control.py check             writes a row to the primary, reads it from a standby, and checks that a standby could take over
 """
@@ -106,6 +107,9 @@ def start_patroni(server):
     if not apply_shared_settings(settings):
         # Patroni starts all the same: a server that runs with earlier settings is better than none.
         print("the changed settings are not in ZooKeeper yet: they apply after another restart", flush=True)
+    if "set_acls" in server["zookeeper"]:
+        # A cluster that an earlier version of sdtd has closed has no change of phase to come.
+        subprocess.run(["timeout", "30", sys.executable, __file__, "set-acls"])
     os.execvp("patroni", ["patroni", path])
 
 
@@ -148,6 +152,26 @@ def write_to_zookeeper(cluster, settings):
             return True
         time.sleep(2)
     return False
+
+
+def set_znode_acls(server):
+    """Gives the existing nodes in ZooKeeper the ACL that Patroni gives new ones."""
+    from kazoo.client import KazooClient  # Patroni uses it too
+    from kazoo.exceptions import NoNodeError
+    from kazoo.security import OPEN_ACL_UNSAFE, make_acl
+
+    settings = server["zookeeper"]
+    acl = [make_acl("x509", name, all=True) for name in settings.get("set_acls", [])] or OPEN_ACL_UNSAFE
+    client = KazooClient(settings["hosts"], use_ssl=True, ca=settings["cacert"], certfile=settings["cert"], keyfile=settings["key"])
+    client.start(timeout=60)
+    paths = ["/patroni"]
+    for path in paths:
+        try:
+            client.set_acls(path, acl)
+            paths.extend(f"{path}/{child}" for child in client.get_children(path))
+        except NoNodeError:
+            continue
+    client.stop()
 
 
 def hand_over_primary(server):
@@ -378,6 +402,7 @@ COMMANDS = {
     "create-databases": create_databases,
     "drop-users": drop_users,
     "hand-over": hand_over_primary,
+    "set-acls": set_znode_acls,
     "check-settings": check_settings,
     "check": check_replication,
 }

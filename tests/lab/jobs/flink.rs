@@ -25,7 +25,7 @@ const BOUNDED_JAVA: &str = "public class Copy {
 /// Each kind of process and a host are killed, and good and bad versions of the job are deployed.
 pub fn a_job_writes_exactly_once_through_faults(lab: &mut Lab) {
     let cluster = deploy_flink(lab, SERVICES);
-    assert_page(19081, "Flink");
+    assert_page(&cluster.cli, "flink", 19081, "Flink");
     for (role, field, value) in [
         ("flink.jobmanager", "role", "leader"),
         ("flink.taskmanager", "health", "1 of 2"),

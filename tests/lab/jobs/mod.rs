@@ -5,7 +5,6 @@ pub mod flink;
 mod numbers;
 pub mod spark;
 
-use std::io::{Read as _, Write as _};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -168,15 +167,14 @@ fn kill_unit(lab: &Lab, host: &str, unit: &str) {
 }
 
 /// Checks that the load balancer serves a page with this text at a port.
-fn assert_page(port: u16, content: &str) {
+fn assert_page(cli: &Cli, engine: &str, port: u16, content: &str) {
+    let url = format!("http://{}:{port}", address("pi3"));
+    let script =
+        format!("curl --silent --noproxy '*' -u admin:$(sdtd secret {engine} password) {url}");
     wait_until(content, || {
-        let mut stream = std::net::TcpStream::connect((address("pi3"), port)).unwrap();
-        stream
-            .write_all(b"GET / HTTP/1.0\r\nHost: pi3\r\n\r\n")
-            .unwrap();
-        let mut page = String::new();
-        let _ = stream.read_to_string(&mut page);
-        page.contains(content)
+        run_with_timeout(&mut cli.shell(&script), 60)
+            .stdout
+            .contains(content)
     });
 }
 

@@ -22,8 +22,8 @@ public class Copy {
 /// job are deployed.
 pub fn a_job_loses_no_record_through_faults(lab: &mut Lab) {
     let cluster = deploy_spark(lab, "masters: [pi1, pi2], workers: [pi4, pi5]");
-    assert_page(19080, "Spark Master");
-    assert_page(19088, "History Server");
+    assert_page(&cluster.cli, "spark", 19080, "Spark Master");
+    assert_page(&cluster.cli, "spark", 19088, "History Server");
     assert!(
         std::net::TcpStream::connect("10.77.0.1:6066").is_err(),
         "the submission port is open"

@@ -16,6 +16,7 @@ const SERVICES: &str = "services:
   cassandra:
     servers: [pi1, pi2, pi3]
     heap: 256M
+    password: rows-password
     jvm: [-Dcassandra.ring_delay_ms=5000, -Dcassandra.skip_wait_for_gossip_to_settle=0]
   hdfs: { namenodes: [pi5], datanodes: [pi5], heap: 256M }
   haproxy: {}
@@ -38,7 +39,7 @@ pub fn postgresql_cassandra_and_haproxy_get_tls(lab: &mut Lab) {
     cluster.change("security on --finalize");
     switched.assert_contains(&[
         "SDTD-SECURITY-03",
-        "cassandra 9042",
+        "through cassandra",
         "broker 1 is the only one",
     ]);
     writer.assert_all_rows("security was switched on");

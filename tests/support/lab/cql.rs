@@ -31,6 +31,7 @@ const PARTITIONS: u64 = 16;
 const ERROR: u8 = 0x00;
 const STARTUP: u8 = 0x01;
 const QUERY: u8 = 0x07;
+const AUTH_RESPONSE: u8 = 0x0f;
 const QUORUM: u16 = 0x0004;
 
 const SCHEMA: [&str; 2] = [
@@ -49,7 +50,12 @@ impl Connection {
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         stream.set_nodelay(true)?;
         let mut connection = Self(stream);
-        connection.request(STARTUP, b"\x00\x01\x00\x0bCQL_VERSION\x00\x053.0.0")?;
+        let authenticator =
+            connection.request(STARTUP, b"\x00\x01\x00\x0bCQL_VERSION\x00\x053.0.0")?;
+        if !authenticator.is_empty() {
+            let login = b"\0admin\0rows-password";
+            connection.request(AUTH_RESPONSE, &[&length_prefix(login)[..], login].concat())?;
+        }
         Ok(connection)
     }
 

@@ -170,7 +170,8 @@ impl FakeDriver {
     fn change_whole_cluster(&self, change: &ServiceChange) {
         let mut services = self.services.lock().unwrap();
         match change {
-            ServiceChange::LeaderElection(LeaderElection::Preferred) => {}
+            ServiceChange::LeaderElection(LeaderElection::Preferred) | ServiceChange::Login(..) => {
+            }
             ServiceChange::Replicas(ReplicaChange::Move(batch)) => {
                 for moved in &batch.moves {
                     let id: InstanceId = moved.topic.parse().unwrap();

@@ -165,7 +165,7 @@ impl StepObserver {
         host: &HostName,
         unit: &str,
     ) {
-        if services.removed.contains(unit) {
+        if services.removed.contains(unit) || unit.starts_with("sdtd-firewall-") {
             return;
         }
         if services.retired.contains(unit) {

@@ -10,6 +10,7 @@ use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition};
 use sdtd_model::id::{ClusterName, HostName, JobName, RoleName, ServiceName};
 use sdtd_model::{DesiredJob, DesiredTopic, OutsideAddress};
 
+use super::firewall::Firewall;
 use super::process::ProcessOptions;
 use super::security::ClusterSecurity;
 
@@ -40,6 +41,9 @@ pub struct Cluster {
     /// Its security and its users.
     #[serde(default, skip_serializing_if = "ClusterSecurity::is_unset")]
     pub security: ClusterSecurity,
+    /// Who may connect to its services; `None`: everyone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub firewall: Option<Firewall>,
     /// Whether drills are allowed on it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drills: bool,

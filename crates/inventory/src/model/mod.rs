@@ -5,5 +5,6 @@
 pub(crate) mod address;
 pub(crate) mod cluster;
 pub(crate) mod endpoints;
+pub(crate) mod firewall;
 pub(crate) mod process;
 pub(crate) mod security;

@@ -7,6 +7,7 @@ pub(crate) mod apps;
 mod config;
 mod data_folders;
 mod duplicates;
+pub(crate) mod firewall;
 pub(crate) mod folder_setting;
 mod host_hints;
 pub(crate) mod host_list;

@@ -149,6 +149,10 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
         InventoryKeyType::Texts => {
             json!({ "type": "array", "items": definition_reference("text") })
         }
+        InventoryKeyType::Networks => {
+            let list = json!({ "type": ["array", "string"], "items": { "type": "string" } });
+            json!({ "anyOf": [list, { "type": "object", "additionalProperties": list }] })
+        }
         InventoryKeyType::Anything => json!({}),
     }
 }

@@ -58,6 +58,8 @@ pub(crate) enum InventoryKeyType {
     Users,
     /// A list of texts.
     Texts,
+    /// A list of networks, or such lists by service.
+    Networks,
     /// Anything.
     Anything,
 }
@@ -160,6 +162,13 @@ pub(crate) const SECRETS: &[InventoryKey] = &[
     ),
 ];
 
+/// The keys under `firewall`.
+pub(crate) const FIREWALL: &[InventoryKey] = &[inventory_key(
+    "allow",
+    InventoryKeyType::Networks,
+    "The clients that may connect: `[192.168.1.0/24]` for all services, or by service or app, as in `{ all: [192.168.1.20], shop: [0.0.0.0/0] }`. Nobody if not given.",
+)];
+
 /// The keys at the top level of the file.
 pub(crate) const TOP: &[InventoryKey] = &[
     inventory_key(
@@ -211,6 +220,11 @@ pub(crate) const TOP: &[InventoryKey] = &[
         "secrets",
         InventoryKeyType::Mapping(SECRETS),
         "Where passwords and the key of the certificate authority are kept; `CLUSTER.secrets.yaml` beside the inventory if not given.",
+    ),
+    inventory_key(
+        "firewall",
+        InventoryKeyType::Mapping(FIREWALL),
+        "Refuses everyone but the cluster's hosts and the clients that you name; see [Keep strangers out](firewall.md).",
     ),
     inventory_key(
         "jobs",

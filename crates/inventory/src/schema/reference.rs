@@ -4,8 +4,8 @@ use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
 use sdtd_catalog::{Catalog, ServiceDescriptor};
 
 use super::keys::{
-    APP, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, ROUTE, SECRETS, SSH, TOP,
-    TOPIC, USER,
+    APP, FIREWALL, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, ROUTE, SECRETS,
+    SSH, TOP, TOPIC, USER,
 };
 use super::service_options::{
     DataFolderLimit, ServiceOption, ServiceOptionType, service_options, setting_help,
@@ -21,7 +21,7 @@ once, without contacting a host.
 
 - A value may contain `${NAME}` or `${NAME:-default}`, taken from the secrets or the environment; `$$` is a dollar sign. Within
   `{ … }` and `[ … ]`, quote it: `\"${NAME}\"`. Values from the secrets are hidden in messages and logs. Values from the
-  environment are not, so put passwords into the secrets.
+  environment are hidden under `env`, and where the variable or its key has a name such as `TOKEN` or `password`.
 - [Sizes and times](reference/units.md) need a unit: `256M`, `1.5G` (M is 1024 × 1024 bytes), `90s`, `1d`.
 - Paths on your machine (`key`, `config` under `ssh`, `package`, `root`, `files`) may begin with `~`; relative paths begin at
   the inventory's folder. Paths on the hosts (`data`) must be full paths.
@@ -49,6 +49,7 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
     write_key_table(&mut out, "`route` of an app", ROUTE);
     write_key_table(&mut out, "A user, under `users`", USER);
     write_key_table(&mut out, "`secrets`", SECRETS);
+    write_key_table(&mut out, "`firewall`", FIREWALL);
 
     out.push_str("\n## Services\n\nA service that runs no processes itself is added automatically if others need it.\n");
     for (name, folder) in catalog.iter() {
@@ -181,6 +182,7 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::Users => "users by name".to_owned(),
         InventoryKeyType::Texts => "a list of texts".to_owned(),
         InventoryKeyType::Topics => "topics by name".to_owned(),
+        InventoryKeyType::Networks => "a list of networks, or such lists by service".to_owned(),
         InventoryKeyType::Anything => "anything".to_owned(),
     }
 }

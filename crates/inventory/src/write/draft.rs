@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::net::IpAddr;
 
 use indexmap::IndexMap;
 
@@ -17,6 +18,8 @@ pub struct InventoryDraft {
     pub cluster: ClusterName,
     /// Its hosts.
     pub hosts: DraftHosts,
+    /// The address from which the operator's machine reaches the hosts, if that is known.
+    pub operator_address: Option<IpAddr>,
     /// Its services in starting order, with the number of instances by inventory key.
     pub services: IndexMap<ServiceName, IndexMap<String, u16>>,
     /// The variants that were chosen; all other services have their default settings.
@@ -98,6 +101,16 @@ impl InventoryDraft {
             self.cluster
         );
         out.push_str(&self.hosts.to_yaml());
+        if matches!(self.hosts, DraftHosts::Ssh { .. }) {
+            out.push_str(
+                "\n# Besides the hosts, only these machines can connect to the services. SSH stays as it is.\n\
+                 # Add your clients, or a network such as 192.168.1.0/24; see docs/firewall.md.\nfirewall:\n",
+            );
+            let _ = match self.operator_address {
+                Some(address) => writeln!(out, "  allow: [{address}]  # this machine"),
+                None => writeln!(out, "  allow: []  # add the address of this machine"),
+            };
+        }
 
         out.push_str(
             "\n# The number of instances, which sdtd places; or a list of hosts, such as [a, b, c]. Packages that they\n\

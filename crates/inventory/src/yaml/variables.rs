@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::secret::is_secret_key;
 
-use super::tree::{SourceSpan, YamlNode, YamlValue};
+use super::tree::{SourceSpan, YamlNode, YamlValue, parse_yaml};
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::did_you_mean;
 
@@ -19,6 +20,56 @@ pub(crate) enum ReferencePolicy {
     Refuse,
     /// It stays, to be replaced on the hosts.
     Keep,
+}
+
+/// A `${NAME}` in an inventory.
+pub struct VariableUse {
+    /// The variable.
+    pub name: String,
+    /// Whether it is written `${NAME:-default}`.
+    pub has_default: bool,
+    /// Whether it stands under `env:`, or it or a key above it has the name of a secret.
+    pub may_be_secret: bool,
+}
+
+/// Lists the variables in an inventory's values; none if it is no YAML.
+#[must_use]
+pub fn list_variable_uses(text: &str) -> Vec<VariableUse> {
+    let mut uses = Vec::new();
+    if let Ok((root, _)) = parse_yaml(text) {
+        // The name of a section says nothing: `secrets:` has only paths and commands.
+        for section in root.entries() {
+            collect_uses(&section.node, false, &mut uses);
+        }
+    }
+    uses
+}
+
+fn collect_uses(node: &YamlNode, is_secret: bool, uses: &mut Vec<VariableUse>) {
+    match &node.value {
+        YamlValue::Null => {}
+        YamlValue::Seq(items) => {
+            for item in items {
+                collect_uses(item, is_secret, uses);
+            }
+        }
+        YamlValue::Map(entries) => {
+            for entry in entries {
+                let is_secret = is_secret || entry.key == "env" || is_secret_key(&entry.key);
+                collect_uses(&entry.node, is_secret, uses);
+            }
+        }
+        YamlValue::Scalar(scalar) => {
+            for rest in scalar.text.replace("$$", "").split("${").skip(1) {
+                let (name, end) = rest.split_at(rest.find([':', '}']).unwrap_or_default());
+                uses.push(VariableUse {
+                    name: name.to_owned(),
+                    has_default: end.starts_with(':'),
+                    may_be_secret: is_secret || is_secret_key(name),
+                });
+            }
+        }
+    }
 }
 
 /// Replaces `${NAME}` variables in all values below a node, in place; adds errors for unknown and

@@ -11,7 +11,7 @@ mod log_tail;
 mod offset_lookup;
 mod partition_leaders;
 pub(crate) mod producer;
-mod record_batches;
+pub(crate) mod record_batches;
 mod record_codec;
 mod requests;
 pub(crate) mod single_message;

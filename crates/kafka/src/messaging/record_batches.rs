@@ -30,7 +30,7 @@ const SNAPPY_BLOCKS_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 /// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it
 /// has already.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct BatchIdentity {
+pub(crate) struct BatchIdentity {
     pub producer_id: i64,
     pub epoch: i16,
     pub sequence: i32,
@@ -168,7 +168,7 @@ fn read_snappy_size(records: &[u8]) -> Result<u64> {
 }
 
 /// The messages of a record batch that a consumer may see, and the offset at which it continues.
-pub(super) struct DecodedBatch {
+pub(crate) struct DecodedBatch {
     pub messages: Vec<StoredMessage>,
     pub identity: BatchIdentity,
     pub first_offset: i64,
@@ -182,7 +182,7 @@ pub(super) struct DecodedBatch {
 
 /// The control record that ends a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TransactionMarker {
+pub(crate) enum TransactionMarker {
     Abort,
     Commit,
 }
@@ -199,7 +199,7 @@ impl TransactionMarker {
 
 /// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and
 /// their markers.
-pub(super) struct BatchReader {
+pub(crate) struct BatchReader {
     partition: i32,
     records: Bytes,
     /// Aborted transactions that have not begun yet.

@@ -17,6 +17,7 @@ mod clocks_and_copies;
 mod connections;
 mod distribution_packages;
 mod exposed_secrets;
+pub mod exposure;
 mod foreign_things;
 pub mod free_space;
 mod job_capacity;

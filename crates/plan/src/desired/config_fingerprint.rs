@@ -11,7 +11,6 @@ use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_facts::{FileFact, HostFacts, UnitFact};
 use sdtd_model::digest::to_hex;
 
-use super::java_launcher::without_java_launcher;
 use super::{DesiredFile, DesiredInstance};
 
 /// Returns the fingerprint of an instance's files.
@@ -19,11 +18,7 @@ use super::{DesiredFile, DesiredInstance};
 /// It is one line: the hash of all that requires a restart, that of all that requires a reload, the
 /// member lists, and the first hash without dynamic keys.
 pub(crate) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> String {
-    let unit = DesiredFile {
-        text: without_java_launcher(&unit.text),
-        ..unit.clone()
-    };
-    let all = files.iter().chain([&unit]);
+    let all = files.iter().chain([unit]);
     let restart = hash_files(all.clone(), FileChangeAction::Restart, |_, _| false);
     let reload = hash_files(all.clone(), FileChangeAction::Reload, |_, _| false);
     let mut text = format!("{restart} {reload}");

@@ -8,7 +8,6 @@ pub(crate) mod compare;
 pub(crate) mod config_fingerprint;
 pub(crate) mod empty_data_guard;
 pub(crate) mod initialized_data;
-pub(crate) mod java_launcher;
 
 use std::collections::BTreeSet;
 
@@ -18,6 +17,7 @@ use sdtd_model::security::CertificateSpec;
 use sdtd_plan_model::{FolderClaim, InstanceView};
 
 use crate::desired::empty_data_guard::EmptyDataGuard;
+use crate::hosts::paths::is_within;
 
 /// A file that a host should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,8 +33,6 @@ pub struct DesiredFile {
     pub mode: String,
     /// What a change of the file requires.
     pub on_change: FileChangeAction,
-    /// Whether the service's user owns it; else root does.
-    pub owned: bool,
     /// Whether sdtd writes it for itself only, such as a record. Plans hide it from users.
     pub is_internal: bool,
     /// Whether it is written only as long as no instance of the role is known to have data.
@@ -65,7 +63,6 @@ pub(crate) fn sdtd_file(path: String, text: String) -> DesiredFile {
         text,
         mode: "0644".to_owned(),
         on_change: FileChangeAction::Nothing,
-        owned: false,
         is_internal: true,
         first_start_only: false,
         member_list: None,
@@ -150,6 +147,18 @@ pub struct DesiredInstance {
     pub stop_within: u64,
 }
 
+impl DesiredInstance {
+    /// Returns the instance's user for a file or folder that is among its data and logs, or that
+    /// others can't read. Everything else belongs to root.
+    pub(crate) fn owner_of(&self, path: &str, mode: &str) -> Option<&String> {
+        let is_private = !mode.ends_with(['4', '5', '6', '7']);
+        let mut folders = self.dirs.iter();
+        let is_data =
+            folders.any(|one| one.claim == FolderClaim::Tree && is_within(path, &one.path));
+        self.member.user.as_ref().filter(|_| is_private || is_data)
+    }
+}
+
 /// Whether a running instance knows half or fewer of the members that it should know. Both
 /// arguments are lines `key=a,b,c`, as a fingerprint has them.
 pub(crate) fn knows_too_few_members(wanted: &[String], running: &[String]) -> bool {
@@ -186,7 +195,6 @@ mod tests {
             text: text.to_owned(),
             mode: String::new(),
             on_change: FileChangeAction::Restart,
-            owned: true,
             is_internal: false,
             first_start_only: false,
             member_list: member_list.map(str::to_owned),

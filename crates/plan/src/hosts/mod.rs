@@ -4,6 +4,7 @@
 //! an instance from a record or a list takes its present host from `current_instances.rs`.
 
 pub mod current_instances;
+pub mod firewall;
 pub mod paths;
 pub mod platform;
 pub mod preflight_fixes;

@@ -22,6 +22,7 @@ use crate::view::cluster_view::cluster_view;
 
 use super::clean_up::push_final_operation;
 use super::command_plan::{operation_in_turn, plan_of_operations};
+use super::firewall::firewall_removal;
 use super::service_removal::{self, UNIT_STATE_FILES};
 use super::start_stop::{InstanceSelection, cluster_units, push_stops};
 use super::{FoundOperations, OperationKind};
@@ -147,6 +148,7 @@ fn removal_steps(
             within: 30,
         });
     }
+    steps.extend(firewall_removal(input.cluster, host, facts));
     steps.extend(profile_block_removal(paths, facts, ledger));
 
     // Data are named before they go, also where they lie in a folder that goes as a whole.
@@ -169,7 +171,7 @@ fn removal_steps(
     let mut above_sdtd_folders = Vec::new();
     for step in listed {
         match &step {
-            Step::Remove { path, .. } if data.contains(path) => {}
+            Step::Remove { path, .. } if data.contains(path) || steps.contains(&step) => {}
             Step::RemoveEmpty { path } if holds_sdtd_folder(paths, path) => {
                 above_sdtd_folders.push(step);
             }

@@ -13,6 +13,7 @@ use sdtd_inventory::{Cluster, HostConnection, Service};
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 
 use crate::desired::{DesiredInstance, init_marker_path};
+use crate::hosts::firewall::FirewallPaths;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
 use crate::hosts::platform::python_interpreter_paths;
 use crate::hosts::preflight_fixes::PreflightFix;
@@ -94,6 +95,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
     request.disks.insert(paths.package_store());
 
     if matches!(host.connection, HostConnection::Ssh { .. }) {
+        FirewallPaths::new(context.cluster, host).add_to_request(context.cluster, &mut request);
         let blocks = PreflightFix::block_locations().map(|(path, _)| path);
         request.shared_files.extend(blocks);
         let staying = context.cluster.listed_hosts().map(|(_, host)| host);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_facts::{HostFacts, HostRecord};
+use sdtd_facts::{Facts, HostFacts, HostRecord};
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::move_records::format_move_records;
@@ -14,8 +14,10 @@ use crate::hosts::paths::{HostPaths, is_hook_path};
 use crate::hosts::role_moves;
 use crate::input::PlanError;
 use crate::parallel;
+use crate::records::predicted_facts::facts_after_waves;
 use crate::transitions::secret_settings::{
-    SecretSetting, restore_secret_values, secret_settings, secrets_file_text, secrets_of_hosts,
+    SecretSetting, restore_secret_values, secret_settings, secrets_file_text,
+    secrets_file_text_without, secrets_of_hosts,
 };
 
 use super::stage_context::StageContext;
@@ -44,7 +46,20 @@ pub(crate) fn push_host_preparation(
         restore_secret_values(&mut secrets, &stored, &texts);
     }
 
+    // A new secret goes to all hosts while one is off: they may be the only majority.
+    let are_all_on = stage.input.unreachable_hosts().next().is_none();
+    let mut keepers = SecretKeepers::new();
+    for secret in &secrets {
+        if are_all_on || secret.stored_value(cluster, stage.context.facts).is_some() {
+            keepers.insert(
+                secret.storage_key(),
+                secret.keepers(cluster, stage.context.placement),
+            );
+        }
+    }
+
     let files = StateFiles {
+        keepers: &keepers,
         records,
         secrets: &secrets,
         moves: &moves,
@@ -60,8 +75,62 @@ pub(crate) fn push_host_preparation(
     }
     let kind = OperationKind::PrepareHosts;
     let operation = Operation::on_hosts(kind, "prepare hosts", batches);
+    if are_all_on && stage.stage.is_final() && !secrets.is_empty() {
+        let facts = facts_after_waves(
+            stage.context.facts,
+            std::slice::from_ref(&operation.wave),
+            &[],
+        );
+        push_secret_removal(stage, &keepers, &facts, found);
+    }
     found.push(operation.after_on_host([Dependency::HostPreparation]));
     Ok(())
+}
+
+/// The hosts that keep each secret, by its key. All hosts keep one that is not listed.
+type SecretKeepers<'a> = BTreeMap<String, Vec<&'a HostName>>;
+
+fn is_kept_on(keepers: &SecretKeepers<'_>, key: &str, host: &HostName) -> bool {
+    keepers.get(key).is_none_or(|hosts| hosts.contains(&host))
+}
+
+/// Adds the operation that deletes secrets on the other hosts, at the end, when their keepers have them.
+fn push_secret_removal(
+    stage: &StageContext<'_>,
+    keepers: &SecretKeepers<'_>,
+    facts: &Facts,
+    found: &mut FoundOperations,
+) {
+    let mut batches = Vec::new();
+    for (name, paths, _) in stage.context.asked_hosts() {
+        let facts = &facts[name];
+        let mut steps = StepCollector::default();
+        match secrets_file_text_without(&paths, facts, |key| !is_kept_on(keepers, key, name)) {
+            Some(text) => {
+                _ = steps.add_file(
+                    facts,
+                    &secrets_file(&paths, text),
+                    system_file_owner(&paths).as_ref(),
+                )
+            }
+            None if facts.has_path(&paths.secrets_file()) => {
+                steps.steps.push(Step::remove(paths.secrets_file()))
+            }
+            None => {}
+        }
+        batches.extend(found.batch_on(name, steps));
+    }
+
+    let title = "remove secrets from hosts that do not need them";
+    let operation = Operation::on_hosts(OperationKind::RemoveUnneededSecrets, title, batches);
+    found.push(operation.after([Dependency::Everything]));
+}
+
+fn secrets_file(paths: &HostPaths, text: String) -> DesiredFile {
+    DesiredFile {
+        mode: "0600".to_owned(),
+        ..sdtd_file(paths.secrets_file(), text)
+    }
 }
 
 /// The contents of the files in which hosts keep the cluster's state.
@@ -69,6 +138,7 @@ pub(crate) fn push_host_preparation(
 struct StateFiles<'a> {
     records: &'a RecordTexts,
     secrets: &'a [SecretSetting<'a>],
+    keepers: &'a SecretKeepers<'a>,
     moves: &'a str,
 }
 
@@ -100,12 +170,10 @@ fn preparation_steps(
     }
 
     // Before the record, which says that the secrets exist.
-    if let Some(text) = secrets_file_text(files.secrets, &paths, facts) {
-        let file = DesiredFile {
-            mode: "0600".to_owned(),
-            ..sdtd_file(paths.secrets_file(), text)
-        };
-        steps.add_file(facts, &file, root.as_ref());
+    if let Some(text) = secrets_file_text(files.secrets, &paths, facts, |key| {
+        is_kept_on(files.keepers, key, name)
+    }) {
+        steps.add_file(facts, &secrets_file(&paths, text), root.as_ref());
     }
     if let Some(text) = files.records.get(name) {
         let file = sdtd_file(paths.record_file(), text.clone());

@@ -52,7 +52,7 @@ impl RoleContext<'_> {
         let cluster = self.stage.context.cluster;
         let paths = HostPaths::new(cluster, &cluster.hosts[&desired.member.id.host]);
         let root = system_file_owner(&paths);
-        let user = desired.member.user.as_ref();
+        let owner_of = |path: &str, mode: &str| desired.owner_of(path, mode).or(root.as_ref());
         let mut found = InstanceComparison {
             change: InstanceChange::Tidy,
             steps: StepCollector::default(),
@@ -62,7 +62,8 @@ impl RoleContext<'_> {
         let state = sdtd_folder(paths.unit_state_folder(&desired.member.unit));
         found.steps.add_folder(facts, &state, root.as_ref());
         for folder in &desired.dirs {
-            found.steps.add_folder(facts, folder, user);
+            let owner = owner_of(&folder.path, &folder.mode);
+            found.steps.add_folder(facts, folder, owner);
         }
         let certificate = certificate_step(cluster, desired, facts);
         found.steps.steps.extend(certificate);
@@ -74,11 +75,11 @@ impl RoleContext<'_> {
             .iter()
             .partition(|file| self.drops_pinned_setting(desired, file, facts));
         for file in before_unit {
-            found.add_file(facts, file, if file.owned { user } else { root.as_ref() });
+            found.add_file(facts, file, owner_of(&file.path, &file.mode));
         }
         let is_unit_changed = found.steps.add_file(facts, &desired.unit, root.as_ref());
         for file in after_unit {
-            found.add_file(facts, file, user);
+            found.add_file(facts, file, owner_of(&file.path, &file.mode));
         }
         if is_unit_changed {
             found.because.push("its unit file".to_owned());

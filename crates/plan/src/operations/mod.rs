@@ -27,6 +27,7 @@ mod drain;
 mod dynamic_changes;
 pub mod dynamic_config_questions;
 pub mod facts_requests;
+pub(crate) mod firewall;
 pub mod host_fixes;
 pub(crate) mod host_preparation;
 mod instance_changes;
@@ -73,6 +74,8 @@ pub(crate) enum OperationKind {
     SwitchOffReplacedHosts,
     /// Save the state to which a rollback returns, or remove it.
     UpdateRollbackState,
+    /// Let the firewall admit all hosts and ports that the stage uses, or remove it.
+    ConfigureFirewall,
     /// Install the package of a service.
     InstallPackage,
     /// Stop services that have left the inventory, before the cluster is destroyed.
@@ -139,6 +142,10 @@ pub(crate) enum OperationKind {
     CleanLeavingHosts,
     /// Remove members and hosts that left from all records.
     UpdateLastRecords,
+    /// Take hosts and ports that left out of the firewall.
+    NarrowFirewall,
+    /// Delete secrets on hosts that need not keep them.
+    RemoveUnneededSecrets,
     /// Delete packages that nothing uses.
     RemoveUnusedPackages,
     /// Remove the cluster from the hosts of the inventory.
@@ -178,6 +185,7 @@ impl OperationKind {
             | Self::FixHosts
             | Self::PrepareHosts
             | Self::SwitchOffReplacedHosts
+            | Self::ConfigureFirewall
             | Self::UpdateRollbackState => PlanSection::Hosts,
             Self::InstallPackage => PlanSection::Packages,
             Self::StopRemovedServices | Self::RemoveObsoleteRole | Self::UndoMigration => {
@@ -190,6 +198,8 @@ impl OperationKind {
             Self::ClearMoveRecords
             | Self::CleanLeavingHosts
             | Self::UpdateLastRecords
+            | Self::NarrowFirewall
+            | Self::RemoveUnneededSecrets
             | Self::RemoveUnusedPackages
             | Self::RemoveCluster => PlanSection::Cluster,
             _ => PlanSection::Roles,
@@ -215,6 +225,8 @@ pub(crate) enum Dependency {
     HostPreparation,
     /// [`OperationKind::SwitchOffReplacedHosts`].
     ReplacedHostsOff,
+    /// [`OperationKind::ConfigureFirewall`].
+    Firewall,
     /// The installation of a service's package.
     Package(ServiceName),
     /// All changes of a service's instances.
@@ -241,6 +253,7 @@ impl Dependency {
         match self {
             Self::HostPreparation => kind.section() == PlanSection::Hosts,
             Self::ReplacedHostsOff => kind == OperationKind::SwitchOffReplacedHosts,
+            Self::Firewall => kind == OperationKind::ConfigureFirewall,
             Self::Package(service) => kind == OperationKind::InstallPackage && is_of(service),
             Self::Service(service) => kind.changes_role() && is_of(service),
             Self::AllServices => kind.changes_role(),

@@ -17,6 +17,7 @@ use crate::packages;
 use crate::packages::MissingPackage;
 use crate::packages::extra_files::OpaqueFiles;
 
+use super::host_preparation::with_temporary_hook;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
@@ -132,7 +133,7 @@ fn push_package(
                 size: file.map_or(0, |f| f.size),
                 strip: file.map_or(0, |f| f.strip),
                 gzip: file.is_some_and(|f| f.gzip),
-                owner: context.system_user(host, service),
+                owner: None,
                 tools: context.tool_starters(host, service)?,
                 links: context.package_links(host, service)?,
                 private: false,
@@ -140,7 +141,59 @@ fn push_package(
         }
     }
     steps.add_link(facts, &link, &tree.home);
+    steps.steps.extend(
+        return_packages_to_root(stage, host, facts, service)
+            .into_iter()
+            .flatten(),
+    );
     Ok(())
+}
+
+/// Earlier versions gave a service its packages. Its configuration folder tells, which it got too.
+fn return_packages_to_root(
+    stage: &StageContext<'_>,
+    host: &Host,
+    facts: &HostFacts,
+    service: &ServiceName,
+) -> Option<Vec<Step>> {
+    // Trees that others can't read have the service's secret files.
+    const SCRIPT: &str = r#"#!/bin/sh
+exec find "$STORE" -mindepth 1 -maxdepth 1 -type d -user "$OWNER" -perm -o=r \
+  -exec chown -hR 0:0 {} + -exec chmod -R go-w,ug-s {} +
+"#;
+
+    let context = stage.context;
+    let paths = HostPaths::new(context.cluster, host);
+    let user = context
+        .system_user(host, service)
+        .filter(|user| user != "root")?;
+    let config = paths.config_folder(context.catalog.host_folder_name(service));
+    let mut instances = context.placement.instances_on(&host.name);
+    if facts.dirs.get(&config)?.owner != user || !instances.any(|id| id.service == *service) {
+        return None;
+    }
+
+    let hook = format!("{}/return-{service}", paths.state_folder());
+    let marker = format!("{hook}.done");
+    let step = Step::Once {
+        name: "give its packages to root".to_owned(),
+        hook: hook.clone(),
+        marker: marker.clone(),
+        user: None,
+        env: [
+            ("STORE".to_owned(), paths.package_store()),
+            ("OWNER".to_owned(), user),
+        ]
+        .into(),
+        within: 600,
+    };
+    Some(with_temporary_hook(
+        &paths,
+        &hook,
+        &marker,
+        SCRIPT,
+        vec![step],
+    ))
 }
 
 /// Adds the step that installs a service's binary, large or secret added files.

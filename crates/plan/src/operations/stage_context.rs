@@ -139,7 +139,7 @@ impl<'a> RoleContext<'a> {
         title: impl Into<String>,
         wave: Wave,
     ) -> Operation {
-        let mut after = vec![Dependency::ReplacedHostsOff];
+        let mut after = vec![Dependency::ReplacedHostsOff, Dependency::Firewall];
         after.extend(self.own_and_needed_services().map(Dependency::Service));
 
         // The values that initialization steps use, and a security step, must be recorded

@@ -114,7 +114,6 @@ fn added_text_file(path: String, text: String) -> DesiredFile {
         text,
         mode: "0640".to_owned(),
         on_change: FileChangeAction::Restart,
-        owned: true,
         is_internal: false,
         first_start_only: false,
         member_list: None,

@@ -126,6 +126,7 @@ mod tests {
             topics: BTreeMap::new(),
             jobs: Default::default(),
             apps: Default::default(),
+            firewall: None,
             drills: false,
             replaced: BTreeMap::new(),
             renamed: BTreeMap::new(),

@@ -13,10 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sdtd_facts::{ExternalPath, Facts, FactsRequest, HostRecord, ServiceFootprint};
-use sdtd_inventory::Cluster;
+use sdtd_inventory::{Cluster, SecuritySwitch};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_model::security::SecurityPhase;
 
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::current_instances::{recorded_placement, valid_records};
@@ -343,8 +344,33 @@ pub(crate) fn removal_refusals(input: PlanInput<'_>, removed: &[RemovedService])
     for service in removed {
         problems.extend(host_refusals(input, service));
         problems.extend(store_refusals(service, removed));
+        problems.extend(locked_state_refusal(input, service));
     }
     problems
+}
+
+/// Refuses to switch security off over kept state in another service. Only the `after_phase` hook of
+/// the service itself would lift its permissions, and without certificates nobody could use it again.
+fn locked_state_refusal(input: PlanInput<'_>, service: &RemovedService) -> Option<Problem> {
+    let name = &service.name;
+    let security = &input.cluster.security;
+    let opens =
+        security.switch == SecuritySwitch::Off && security.state.phase == SecurityPhase::Closed;
+    let has_hook = input
+        .catalog
+        .service_folder(name)?
+        .descriptor
+        .security
+        .after_phase
+        .is_some();
+
+    let cause = format!("the kept data of {name} can only be used with its certificate");
+    let help = format!(
+        "keep `security: on` for one more deploy: put {name} back into the inventory, or delete its \
+         data with `sdtd deploy --delete-data {name}`"
+    );
+    (opens && has_hook && !service.external_paths().is_empty())
+        .then(|| Problem::new(ErrorCode::SecurityChangeRefused, cause).with_help(help))
 }
 
 /// Whether a service of the inventory loses an instance, or may have had one on a host that leaves.

@@ -172,7 +172,6 @@ impl RenderContext<'_> {
             } else {
                 FileChangeAction::Restart
             },
-            owned: true,
             is_internal: true,
             first_start_only: false,
             member_list: None,

@@ -11,7 +11,6 @@ use sdtd_plan_model::{FolderClaim, InstanceView, RoleRef};
 
 use crate::desired::config_fingerprint::config_fingerprint;
 use crate::desired::empty_data_guard::EmptyDataGuard;
-use crate::desired::java_launcher::JAVA_LAUNCHER;
 use crate::desired::{
     DesiredFile, DesiredFolder, DesiredInitStep, DesiredInstance, init_marker_path, sdtd_file,
 };
@@ -148,7 +147,6 @@ impl RenderContext<'_> {
             text,
             mode,
             on_change: spec.on_change,
-            owned: true,
             is_internal: false,
             first_start_only: spec.first_start_only,
             member_list: spec.member_list.clone(),
@@ -202,14 +200,15 @@ impl RenderContext<'_> {
         let data_folder = paths.data_folder(service_context.host_folder_name());
         let values = json!({ "stem": format!("{data_folder}/tmp/{}", member.unit) });
         let text = self.render_shared_template("start-java.sh.j2", values)?;
-        let path = format!("{}/{JAVA_LAUNCHER}", paths.unit_state_folder(&member.unit));
+        let path = format!("{}/start-java", paths.unit_state_folder(&member.unit));
         Ok(Some(DesiredFile {
             mode: "0755".to_owned(),
             ..sdtd_file(path, text)
         }))
     }
 
-    fn render_shared_template(
+    /// Renders a template of `_lib/`.
+    pub(crate) fn render_shared_template(
         &self,
         name: &str,
         values: serde_json::Value,
@@ -263,6 +262,8 @@ impl RenderContext<'_> {
             "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "always_restart": role.run.always_restart, "has_java_launcher": java_launcher.is_some(),
+            "is_monitor": role.monitor.is_some(),
+            "app_memory_mb": self.cluster.apps.get(&member.id.service).map(|app| app.memory_mb),
             "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),
             "nofile": role.run.open_files, "stop_within": role.run.stop_within,
             "capabilities": role.run.capabilities, "after": role.run.after_units,
@@ -291,7 +292,6 @@ impl RenderContext<'_> {
             text: self.render_shared_template(template, unit)?,
             mode: mode.to_owned(),
             on_change: FileChangeAction::Restart,
-            owned: false,
             is_internal: false,
             first_start_only: false,
             member_list: None,

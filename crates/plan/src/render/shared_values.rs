@@ -218,6 +218,8 @@ fn endpoint_values(endpoint: &PlacedEndpoint<'_>, instances: &[InstanceView]) ->
         mode: spec.mode,
         balance: spec.balance,
         check: spec.check.clone(),
+        password: spec.password.clone(),
+        same_origin: spec.same_origin,
         idle_timeout: spec.idle_timeout,
         members: instances.iter().filter(is_behind).map(backend).collect(),
     }

@@ -335,6 +335,7 @@ mod tests {
             topics: BTreeMap::new(),
             jobs: Default::default(),
             apps: Default::default(),
+            firewall: None,
             drills: false,
             replaced: pairs.iter().map(successor).collect(),
             renamed: BTreeMap::new(),

@@ -3,14 +3,15 @@
 //!
 //! 1. The inventory's value counts. Without one, it is the value that most hosts keep, or else a
 //!    generated one.
-//! 2. All hosts keep all secrets, in a file that only root can read. It is written before anything
-//!    uses them.
+//! 2. The hosts of a service keep its secrets, in a file that only root can read. It is written
+//!    before anything uses them. Further hosts make up a majority, so that a run finds each secret
+//!    whichever minority is off.
 //! 3. The file also keeps the last few values, so that a rollback can restore them, and its plan
 //!    masks them.
 //! 4. A fixed secret never changes. Records say that it exists, so that a lost one is not generated
 //!    again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 use tracing::debug;
@@ -23,10 +24,12 @@ use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::contains_in_any_form;
-use sdtd_model::id::ServiceName;
+use sdtd_model::id::{HostName, ServiceName};
+use sdtd_model::security::SecurityPhase;
 
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
+use crate::placement::Placement;
 
 /// How many values of a secret a host keeps, the present one included.
 const KEPT_VALUES: usize = 4;
@@ -48,13 +51,35 @@ pub struct SecretSetting<'a> {
 
 impl SecretSetting<'_> {
     /// Returns the key under which hosts keep the secret: `<service>.<setting>`.
-    fn storage_key(&self) -> String {
+    pub(crate) fn storage_key(&self) -> String {
         format!("{}.{}", self.service, self.name)
     }
 
     /// Returns the key of the fixed value by which records say that the secret exists.
     fn record_key(&self) -> String {
         format!("{}.exists", self.storage_key())
+    }
+
+    /// Returns the hosts that should keep the secret.
+    pub(crate) fn keepers<'c>(
+        &self,
+        cluster: &'c Cluster,
+        placement: &Placement,
+    ) -> Vec<&'c HostName> {
+        let hosts = cluster.listed_hosts().map(|(name, _)| name);
+        let (mut keepers, others): (Vec<_>, Vec<_>) = hosts.partition(|host| {
+            placement
+                .instances_on(host)
+                .any(|id| id.service == *self.service)
+        });
+
+        let majority = cluster.listed_hosts().count() / 2 + 1;
+        keepers.extend(
+            others
+                .into_iter()
+                .take(majority.saturating_sub(keepers.len())),
+        );
+        keepers
     }
 
     /// Returns the value that most reachable hosts keep; `None` if none keeps one.
@@ -128,11 +153,12 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
 }
 
 /// Returns a host's `secrets.json` with the present value of each secret first; `None` without
-/// secrets.
+/// secrets. Those that the host lacks are only added if `is_added` selects them.
 pub(crate) fn secrets_file_text(
     secrets: &[SecretSetting<'_>],
     paths: &HostPaths,
     facts: &HostFacts,
+    is_added: impl Fn(&str) -> bool,
 ) -> Option<String> {
     if secrets.is_empty() {
         return None;
@@ -141,12 +167,16 @@ pub(crate) fn secrets_file_text(
     let mut stored = read_stored_secrets(paths, facts);
     for secret in secrets {
         let Some(value) = secret.value else { continue };
-        let values = stored.entry(secret.storage_key()).or_default();
+        let key = secret.storage_key();
+        if !stored.contains_key(&key) && !is_added(&key) {
+            continue;
+        }
+        let values = stored.entry(key).or_default();
         values.retain(|earlier| earlier != value);
         values.insert(0, value.to_owned());
         values.truncate(KEPT_VALUES);
     }
-    Some(serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
+    (!stored.is_empty()).then(|| serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
 
 /// Returns a host's `secrets.json` without the keys that `is_dropped` selects; `None` if none
@@ -218,6 +248,61 @@ pub(crate) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
                 problems.push(Problem::new(ErrorCode::SecretMissing, cause).with_help(help));
             }
             _ => {}
+        }
+    }
+    problems
+}
+
+/// Refuses to give a service of a closed cluster its first login while services that need it run.
+///
+/// That happens if an earlier version of sdtd has closed the cluster. They would be refused until
+/// their own turn in the roll, and some drop what is refused.
+pub(crate) fn new_login_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for secret in secret_settings(input.cluster, input.catalog) {
+        let service = secret.service;
+        let is_closed = input.records().any(|record| {
+            record.security.state.phase == SecurityPhase::Closed
+                && record.has_deployed(service.as_str())
+        });
+        let is_known = input
+            .records()
+            .any(|record| record.fixed.contains_key(&secret.record_key()));
+        if !is_closed || is_known || !secret.spec.fixed || !secret.spec.when.is_always() {
+            continue;
+        }
+
+        let mut running = BTreeSet::new();
+        for id in input
+            .records()
+            .take(1)
+            .flat_map(|record| record.placement.keys())
+        {
+            let needs_it = input
+                .cluster
+                .services
+                .get(&id.service)
+                .is_some_and(|one| one.needs.contains(service));
+            let host = input
+                .cluster
+                .hosts
+                .get(&id.host)
+                .zip(input.facts.get(&id.host));
+            if let Some((host, facts)) = host
+                && needs_it
+                && facts.is_unit_running(&HostPaths::new(input.cluster, host).unit_name(id))
+            {
+                running.insert(&id.service);
+            }
+        }
+        for client in running {
+            let cause =
+                format!("{service} gets a login, and would refuse {client}, which runs without it");
+            let help = format!(
+                "run `sdtd stop --only {client}`, and deploy again: that starts it. Your own programs need the \
+                 password of `sdtd secret {service}` afterwards"
+            );
+            problems.push(Problem::new(ErrorCode::SecurityChangeRefused, cause).with_help(help));
         }
     }
     problems

@@ -181,7 +181,7 @@ impl<'a> LoadBalancer<'a> {
 }
 
 /// Returns the address that moves among the load balancer's hosts, without its prefix length.
-fn floating_address<'a>(cluster: &'a Cluster, catalog: &Catalog) -> Option<&'a str> {
+pub(crate) fn floating_address<'a>(cluster: &'a Cluster, catalog: &Catalog) -> Option<&'a str> {
     cluster.services.iter().find_map(|(name, service)| {
         let descriptor = &catalog.service_folder(name)?.descriptor;
         let setting = service

@@ -12,6 +12,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
+use crate::check::exposure::{Exposure, list_exposures};
 use crate::check::memory_budget::memory_budget;
 use crate::hosts::paths::HostPaths;
 use crate::render::context::RenderContext;
@@ -34,6 +35,9 @@ pub struct ClusterDescription {
     pub planned_memory_mb: u64,
     /// The services, hosts and connections.
     pub diagram: Diagram,
+    /// Who can do what without a login.
+    #[serde(default)]
+    pub exposures: Vec<Exposure>,
 }
 
 /// A host in a [`ClusterDescription`].
@@ -121,6 +125,9 @@ pub(crate) fn describe_cluster(
         )
         .planned_mb,
         diagram: Diagram::new(cluster, catalog, &view),
+        exposures: list_exposures(context, cluster.firewall.as_ref())
+            .inspect_err(|error| tracing::debug!(%error, "could not tell what is open"))
+            .unwrap_or_default(),
         view,
     }
 }

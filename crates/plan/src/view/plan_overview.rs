@@ -15,6 +15,8 @@ use sdtd_model::units::format_rough_bytes;
 use sdtd_plan_model::service_change::{ReplicaChange, ServiceChange, format_partition_count};
 use sdtd_plan_model::{InstanceView, MemoryBudget, Plan, RoleRef, Step, UnitChange, Wave};
 
+use crate::hosts::firewall::FIREWALL_UNIT;
+
 /// The width of the labels, such as `Restart`, with the gap after them.
 const LABEL_WIDTH: usize = 9;
 
@@ -153,6 +155,9 @@ fn instance_changes(plan: &Plan) -> Vec<InstanceChange<'_>> {
             continue;
         };
         let instance = instance_of_unit(plan, host, unit);
+        if instance.is_none() && unit.starts_with(FIREWALL_UNIT) {
+            continue;
+        }
         let is_new = instance.is_some_and(|instance| plan.new_instances.contains(&instance.id));
         let Some(action) = InstanceAction::of_unit_change(*to, is_new) else {
             continue;

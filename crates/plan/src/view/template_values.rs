@@ -65,7 +65,7 @@ impl RenderContext<'_> {
         serde_json::to_string_pretty(&describe_cluster(self, &member.id.host)).unwrap_or_default()
     }
 
-    fn security_values(&self, member: &InstanceView) -> SecurityValues {
+    pub(crate) fn security_values(&self, member: &InstanceView) -> SecurityValues {
         let state = &self.cluster.security.state;
         let paths = certificate_paths(self.cluster, member);
         SecurityValues {

@@ -276,7 +276,11 @@ impl InMemoryHost for FakeHost {
             markers: request
                 .markers
                 .iter()
-                .filter(|m| state.files.contains_key(*m))
+                .filter(|m| {
+                    let mut installed = state.distribution.iter();
+                    state.files.contains_key(*m)
+                        || installed.any(|name| **m == format!("/var/lib/dpkg/info/{name}.md5sums"))
+                })
                 .cloned()
                 .collect(),
             units: state

@@ -13,6 +13,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_monitor::prometheus::{format_alerting_rules, format_grafana_dashboard};
+use sdtd_plan::check::exposure::current_exposures;
 use sdtd_plan::check::memory_budget::planned_memory_budgets;
 use sdtd_plan::view::cluster_description::find_topic_service;
 use sdtd_plan::view::diagram::Diagram;
@@ -121,13 +122,10 @@ pub(crate) async fn run_dashboard_command(
 
     print_link(global, &dashboard.guard, &listener)?;
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
-    let server = tokio::spawn(serve_requests(listener, Arc::clone(&dashboard)));
+    tokio::spawn(serve_requests(listener, Arc::clone(&dashboard)));
     let global = global.without_questions();
     let result = tokio::select! {
         result = stay_connected(&global, &args.inventory, opened, &dashboard) => result,
-        Ok(Err(error)) = server => {
-            Err(Problem::new(ErrorCode::DashboardCannotListen, error.to_string()).into())
-        }
         _ = tokio::signal::ctrl_c() => Ok(()),
     };
 
@@ -298,6 +296,9 @@ async fn open_connection(run: &CommandRun) -> ClusterConnection {
             .map(|budget| (budget.host, budget.planned_mb))
             .collect(),
         diagram: Diagram::new(&observed.cluster, &session.config.catalog, &prober.view),
+        exposures: current_exposures(session.plan_input(&observed))
+            .inspect_err(|error| tracing::debug!(%error, "could not tell what is open"))
+            .unwrap_or_default(),
         scalable_roles: scalable.map(ToString::to_string).collect(),
         drills,
         prober,

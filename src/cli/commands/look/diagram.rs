@@ -8,7 +8,7 @@ use sdtd_plan::view::diagram::Diagram;
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::commands::setup::plan::plan_offline;
-use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::inventory::open_inventory_offline;
 use crate::cli::output::print_text;
 use crate::diagram::{to_mermaid, to_svg};
 use crate::report::{Output, print_note};
@@ -33,7 +33,7 @@ enum DiagramFormat {
 
 /// Runs `sdtd diagram`. It draws the cluster as planned, and contacts no host.
 pub fn run_diagram_command(global: &GlobalArgs, args: &DiagramArgs) -> Result<(), CommandFailure> {
-    let opened = open_inventory(global, &args.inventory)?;
+    let opened = open_inventory_offline(global, &args.inventory)?;
     let planned = plan_offline(&opened)?;
     let cluster = &opened.loaded.cluster;
     let diagram = Diagram::new(cluster, &opened.catalog, &planned.view).with_clients_and_topics(

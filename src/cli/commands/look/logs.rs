@@ -93,7 +93,7 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     let script = if args.follow {
         format!(
             "{choose_log}\n(while echo {ALIVE}; do sleep 10; done) & alive=$!\n\
-             if [ -e {log} ]; then tail -n {n} -F --pid=$alive {log} </dev/null 2>/dev/null\n\
+             if [ -e {log} ]; then read_log {log} -n {n} -F --pid=$alive </dev/null 2>/dev/null\n\
              else journalctl --no-pager -q -o cat -n {n} -f -u {unit} </dev/null 2>&1 & of=$!\n\
              while kill -0 $alive 2>/dev/null; do sleep 1; done; kill $of; fi"
         )

@@ -121,7 +121,7 @@ pub(crate) async fn run_serve_dashboard_command(
         Ok(())
     };
     tokio::select! {
-        result = serve_requests(listener, Arc::clone(&dashboard)) => result.map_err(output_error),
+        never = serve_requests(listener, Arc::clone(&dashboard)) => never,
         result = reload_forever => result,
     }
 }
@@ -198,6 +198,7 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
         absent_hosts: Vec::new(),
         planned_memory_mb: [(own_host.name.clone(), description.planned_memory_mb)].into(),
         diagram: description.diagram,
+        exposures: description.exposures,
         scalable_roles: Vec::new(),
         drills: Vec::new(),
     })

@@ -10,7 +10,7 @@ use sdtd_inventory::edit::set_keyword;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_plan::check::security_notes::{describe_exposures, port_exposures};
+use sdtd_plan::check::exposure::{Audience, current_exposures, exposure_help};
 use sdtd_plan::input::plan_options::SecurityAction;
 use sdtd_plan::transitions::security_steps::recorded_security;
 use sdtd_run::Observed;
@@ -33,7 +33,7 @@ use crate::report::standard_output;
 /// The subcommands of `sdtd security`.
 #[derive(Debug, Subcommand)]
 pub enum SecurityCommand {
-    /// Show the phase, which ports are closed in the end, and what needs attention.
+    /// Show the phase, who can do what without a login, and what needs attention.
     Status(InventoryArg),
     /// Add TLS and logins; with `--finalize`, end plaintext too.
     On(SecurityStepArgs),
@@ -139,14 +139,14 @@ async fn print_security(
             .iter()
             .map(|authority| authority.id.as_str()),
     );
-    let ports = port_exposures(session.plan_input(observed)).map_err(plan_failure)?;
+    let exposures = current_exposures(session.plan_input(observed)).map_err(plan_failure)?;
     let prober = session.create_prober(session.cluster_view(observed));
     let notes = security_notes(session, observed, &prober).await;
 
     let mut out = standard_output();
     if global.json {
         let document = json!({
-            "v": SCHEMA, "phase": phase, "authorities": authorities, "ports_when_closed": ports, "notes": notes,
+            "v": SCHEMA, "phase": phase, "authorities": authorities, "open": exposures, "notes": notes,
         });
         return out.write_json(&document).map_err(output_error);
     }
@@ -156,13 +156,19 @@ async fn print_security(
     lines.extend([
         format!("Secrets    {}", run.secret_store.source()),
         String::new(),
-        "Ports in the phase `closed`:".to_owned(),
+        "Open without a login:".to_owned(),
     ]);
-    lines.extend(
-        describe_exposures(&ports)
-            .iter()
-            .map(|line| format!("  {line}")),
-    );
+    lines.extend(exposures.iter().map(|exposure| format!("  {exposure}")));
+    match exposures.first().map(|widest| &widest.who) {
+        None => lines.push("  nothing".to_owned()),
+        Some(Audience::Network) => {
+            lines.push(format!(
+                "  help: {}",
+                exposure_help(observed.cluster.firewall.as_ref())
+            ));
+        }
+        Some(_) => {}
+    }
     lines.extend(notes.first().map(|_| String::new()));
     lines
         .iter()

@@ -7,6 +7,7 @@ use sdtd_model::error::FailureKind;
 use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_monitor::examine_boards;
+use sdtd_plan::check::exposure::{Audience, Exposure, current_exposures, exposure_help};
 use sdtd_plan::check::{
     CheckVerdict, HostCheck, SUDO, foreign_thing_problems, group_equal_checks, sudo_password_check,
 };
@@ -50,6 +51,10 @@ struct CheckDocument<'a> {
     cluster: String,
     verdict: CheckVerdict,
     checks: &'a [HostCheck],
+    /// Who can do what without a login.
+    open: Vec<Exposure>,
+    #[serde(skip)]
+    exposure_help: &'static str,
     unreachable: Vec<String>,
     /// The problems of hosts that answer, but refuse the login or sudo.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -102,6 +107,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
     let certificates = check_certificates(&run.session, &observed);
     let tools = check_local_tools(&run.session, input).await;
+    let exposures = current_exposures(input).map_err(plan_failure);
     let boards = check_boards(&run, &observed).await;
     let cluster = run.session.inventory.name.to_string();
     let sudo_users = global
@@ -128,6 +134,8 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
         cluster,
         verdict: verdict.unwrap_or(CheckVerdict::Pass),
         checks: &checks,
+        open: exposures?,
+        exposure_help: exposure_help(observed.cluster.firewall.as_ref()),
         unreachable,
         refused,
     };
@@ -249,6 +257,18 @@ fn print_checks(
                 out.write_line("    sdtd can't fix this for you")?;
             }
         }
+    }
+
+    let mut open = document
+        .open
+        .iter()
+        .filter(|one| one.who != Audience::Hosts)
+        .peekable();
+    if open.peek().is_some() {
+        for exposure in open {
+            out.write_check(StatusMark::Warning, "open", width, &exposure.to_string())?;
+        }
+        out.write_wrapped(&format!("    help: {}", document.exposure_help))?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! `sdtd init`: a first inventory, by a few questions on a terminal or by flags.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
@@ -127,10 +128,35 @@ fn ask_for_draft(
     let services = ask_for_counts(asking, args, catalog, &chosen, hosts.len())?;
     Ok(InventoryDraft {
         cluster,
+        operator_address: find_own_address(&hosts),
         hosts,
         services,
         variants: chosen.variants,
     })
+}
+
+/// Returns this machine's address on the way to the first host. If that one's name is not known
+/// yet, it is the address of the default route.
+fn find_own_address(hosts: &DraftHosts) -> Option<IpAddr> {
+    /// No network has it (RFC 5737), so the default route leads there.
+    const ELSEWHERE: &str = "203.0.113.1";
+
+    let DraftHosts::Ssh { hosts, .. } = hosts else {
+        return None;
+    };
+    let (_, first) = hosts.first()?;
+
+    // Connecting a UDP socket only chooses a route, and sends nothing.
+    let found = UdpSocket::bind("0.0.0.0:0").and_then(|socket| {
+        socket
+            .connect((first.as_str(), 22))
+            .or_else(|_| socket.connect((ELSEWHERE, 22)))?;
+        socket.local_addr()
+    });
+    found
+        .inspect_err(|error| tracing::debug!(%error, "the address of this machine is not known"))
+        .ok()
+        .map(|address| address.ip())
 }
 
 fn cluster_question() -> OptionQuestion<'static> {

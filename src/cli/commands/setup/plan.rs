@@ -26,7 +26,7 @@ use sdtd_run::prepare::{
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::args::roll::AcceptLossArg;
-use crate::cli::context::inventory::{OpenedInventory, open_inventory};
+use crate::cli::context::inventory::{OpenedInventory, open_inventory, open_inventory_offline};
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_hosts_are_missing};
 use crate::cli::error::{CommandError, CommandResult};
@@ -129,8 +129,8 @@ fn mask_all_secrets(plan: &Plan) -> Plan {
 /// # Errors
 /// `Unreachable` after the plan is printed, and `Pending` for changes with `--check`.
 pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> CommandResult {
-    let opened = open_inventory(global, &args.inventory)?;
     if args.offline {
+        let opened = open_inventory_offline(global, &args.inventory)?;
         let mut plan = plan_offline(&opened)?;
         let warnings = &opened.loaded.warnings;
         plan.warnings
@@ -138,6 +138,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
         return print_plan(global, args, &plan);
     }
 
+    let opened = open_inventory(global, &args.inventory)?;
     let brief = global.without_stragglers();
     let run = begin_run(&brief, opened, "plan", UnreachablePolicy::OutOfReach).await?;
     let request = Request::from(RequestedAction::Deploy(DeployOptions {

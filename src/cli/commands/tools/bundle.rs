@@ -23,7 +23,7 @@ use sdtd_run::prepare::fetch_packages;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
-use crate::cli::context::inventory::{OpenedInventory, open_inventory};
+use crate::cli::context::inventory::{OpenedInventory, open_inventory_offline};
 use crate::cli::context::reporters::{RunReporters, start_reporting};
 use crate::cli::context::resources::package_cache;
 use crate::cli::context::unreachable::UnreachablePolicy;
@@ -51,7 +51,7 @@ pub struct BundleArgs {
 /// # Errors
 /// When the inventory is wrong, a package is found nowhere, or the file can't be written.
 pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -> CommandResult {
-    let opened = open_inventory(global, &args.inventory)?;
+    let opened = open_inventory_offline(global, &args.inventory)?;
     let archs = requested_architectures(args)?;
 
     let cluster = &opened.loaded.cluster.name;

@@ -23,7 +23,7 @@ use crate::authoring::{BuiltInNames, ServiceSkeleton, check_service_folder, find
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryOption;
 use crate::cli::commands::change::scale::common_scale_options;
-use crate::cli::context::inventory::{load_catalog, open_inventory};
+use crate::cli::context::inventory::{load_catalog, open_inventory_offline};
 use crate::cli::context::questions::{OptionQuestion, QuestionMode};
 use crate::cli::context::resources::create_drivers;
 use crate::cli::error::{CommandError, CommandResult, usage_error};
@@ -324,7 +324,7 @@ fn print_service_files(
 
     let mut global = global.clone();
     global.templates.extend(folders);
-    let opened = open_inventory(&global, &args.inventory.clone().into())?;
+    let opened = open_inventory_offline(&global, &args.inventory.clone().into())?;
     let facts = assumed_facts(&opened.loaded.cluster);
     let input = PlanInput::of_facts(&opened.loaded.cluster, &opened.catalog, &facts);
     let mut instances = plan(input)

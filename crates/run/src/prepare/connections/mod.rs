@@ -17,6 +17,7 @@ use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::check;
 use sdtd_plan::check::{CheckVerdict, ConnectionFailure, HostCheck, RequiredConnection};
+use sdtd_plan::hosts::firewall::awaits_admission;
 use sdtd_plan::view::cluster_view::cluster_view;
 use sdtd_plan::{PlanInput, planner};
 use sdtd_plan_model::{ClusterView, InstanceView};
@@ -72,6 +73,7 @@ pub async fn check_connections(
         concerns,
     );
     connections.retain(|connection| !has_other_listener(connection, &view, facts));
+    connections.retain(|one| !awaits_admission(input.cluster, facts, &one.from, &one.to));
 
     let tried = test_connections(&session.fleet.hosts(), connections).await;
     let mut checks = check::connection_checks(input.cluster, &tried.results);

@@ -1,0 +1,100 @@
+//! Reads `firewall:`.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use sdtd_model::error_code::ErrorCode;
+
+use super::reader::{InventoryReader, describe_value};
+use super::services::ServiceMap;
+use crate::diagnostics::finding::Finding;
+use crate::model::cluster::{HostConnection, HostMap};
+use crate::model::firewall::Firewall;
+use crate::schema::keys;
+use crate::yaml::tree::{YamlNode, YamlValue};
+
+/// The key under `allow:` that stands for every service.
+const ALL: &str = "all";
+
+/// Returns `None` if the inventory has no `firewall:`, or no host that could have one.
+pub(crate) fn read_firewall(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    hosts: &HostMap,
+    services: &ServiceMap,
+) -> Option<Firewall> {
+    let entry = root.entry("firewall")?;
+    if matches!(entry.node.value, YamlValue::Scalar(_) | YamlValue::Seq(_)) {
+        let help = "write `firewall: { allow: [192.168.1.0/24] }` with the networks of your \
+                    clients. For no firewall, remove the key";
+        reader.report_wrong_type(&entry.node, "`firewall`", "a map", help);
+        return None;
+    }
+
+    let mut firewall = Firewall::default();
+    for allow in reader.known_entries(&entry.node, "`firewall`", keys::FIREWALL) {
+        let YamlValue::Map(entries) = &allow.node.value else {
+            firewall.all = read_networks(reader, &allow.node);
+            continue;
+        };
+        for entry in entries {
+            let networks = read_networks(reader, &entry.node);
+            if let Some(name) = services.keys().find(|name| name.as_str() == entry.key) {
+                firewall.by_service.insert(name.clone(), networks);
+            } else if entry.key == ALL {
+                firewall.all = networks;
+            } else {
+                let known = services.keys().map(|name| name.as_str()).chain([ALL]);
+                reader.report_unknown_key(entry, "`allow`", &Vec::from_iter(known));
+            }
+        }
+    }
+
+    let mut connections = hosts.values().map(|host| &host.connection);
+    if connections.all(|connection| matches!(connection, HostConnection::Local { .. })) {
+        let cause = "`firewall` has no effect on local hosts";
+        let finding = Finding::warning(ErrorCode::KeyWithoutEffect, entry.key_span, cause);
+        reader.add_finding(finding.with_help("remove it"));
+        return None;
+    }
+    Some(firewall)
+}
+
+fn read_networks(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Vec<IpNet> {
+    let items = match &node.value {
+        YamlValue::Null => &[],
+        YamlValue::Seq(items) => items.as_slice(),
+        _ => std::slice::from_ref(node),
+    };
+    items
+        .iter()
+        .filter_map(|item| read_network(reader, item))
+        .collect()
+}
+
+fn read_network(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<IpNet> {
+    let text = reader.read_text(node, "a network")?;
+    let network = text
+        .parse()
+        .or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+    let help = match network {
+        Ok(network) if network == network.trunc() => return Some(network),
+        // This is how `ip address` shows one machine, but it would let in all its neighbours.
+        Ok(network) => format!(
+            "write `{}` for that machine, or `{}` for its whole network",
+            network.addr(),
+            network.trunc()
+        ),
+        Err(_) => "write `192.168.1.20` for one machine, `192.168.1.0/24` for a network, or \
+                   `0.0.0.0/0` for everyone. Names do not work here"
+            .to_owned(),
+    };
+
+    let cause = format!(
+        "{} is neither an IP address nor a network",
+        describe_value(node)
+    );
+    reader.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+    None
+}

@@ -1,0 +1,40 @@
+//! The ways into this crate's parsers for the targets in `fuzz/`.
+
+use bytes::{BufMut as _, Bytes};
+use kafka_protocol::messages::{
+    ApiVersionsResponse, DescribeConfigsResponse, DescribeGroupsResponse, FetchResponse,
+    MetadataResponse,
+};
+use kafka_protocol::protocol::Decodable as _;
+
+use crate::messaging::record_batches::BatchReader;
+
+/// Decodes a response, whose kind and version are the first two bytes.
+pub fn decode_response(input: &[u8]) {
+    let [kind, version, body @ ..] = input else {
+        return;
+    };
+    let body = &mut Bytes::copy_from_slice(body);
+    let version = i16::from(*version);
+    match kind % 5 {
+        0 => drop(ApiVersionsResponse::decode(body, version)),
+        1 => drop(MetadataResponse::decode(body, version)),
+        2 => drop(DescribeConfigsResponse::decode(body, version)),
+        3 => drop(DescribeGroupsResponse::decode(body, version)),
+        _ => drop(FetchResponse::decode(body, version)),
+    }
+}
+
+/// Reads a batch from its first offset and its fields after the checksum. No fuzzer would guess
+/// the length and the checksum between them.
+pub fn read_record_batch(input: &[u8]) {
+    let Some((offset, checked)) = input.split_at_checked(8) else {
+        return;
+    };
+    let mut batch = offset.to_vec();
+    batch.put_u32(u32::try_from(checked.len() + 9).unwrap_or_default());
+    batch.put_slice(&[0, 0, 0, 0, 2]);
+    batch.put_u32(crc32c::crc32c(checked));
+    batch.put_slice(checked);
+    drop(BatchReader::new(0, batch.into(), Vec::new()).read_batch());
+}

@@ -1,0 +1,323 @@
+//! Who can do what in a cluster without a password or a certificate.
+//!
+//! A descriptor says what a port lets them do (`security.exposure`), and the firewall who they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
+
+use indexmap::IndexMap;
+use ipnet::IpNet;
+use minijinja::value::{Serde, Value};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use sdtd_catalog::descriptor::ServiceSecuritySpec;
+use sdtd_inventory::{Firewall, PlacedEndpoint};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::ServiceName;
+use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::{InstanceView, RoleRef};
+
+use crate::hosts::firewall::deployed_firewall;
+use crate::input::{PackageTrees, PlanError, PlanInput};
+use crate::planning_context::{planned_placement, render_context};
+use crate::render::context::RenderContext;
+
+/// The key under `security.exposure` for all ports that have none of their own.
+const OTHER_PORTS: &str = "*";
+/// The key for the ports that a service chooses itself.
+const RANDOM_PORTS: &str = "random";
+
+/// Those who can connect to a port. The cluster's hosts always can.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Audience {
+    /// Everyone who reaches the host.
+    Network,
+    /// Those whom the firewall lets in.
+    Clients(Vec<IpNet>),
+    /// Nobody else.
+    Hosts,
+}
+
+/// Something that a service does for people who have not logged in. It displays as a sentence.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exposure {
+    /// Who they are.
+    pub who: Audience,
+    /// What they can do, such as `run programs`.
+    pub can: String,
+    /// The service or app.
+    pub service: ServiceName,
+    /// Its ports, also on the load balancer; none if they are random, or neither TCP nor UDP.
+    pub ports: BTreeSet<u16>,
+}
+
+impl fmt::Display for Exposure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.who {
+            Audience::Network => f.write_str("anyone on this network")?,
+            Audience::Hosts => f.write_str("any program on the hosts")?,
+            Audience::Clients(networks) => {
+                let names =
+                    networks
+                        .iter()
+                        .map(|one| match one.prefix_len() == one.max_prefix_len() {
+                            true => one.addr().to_string(),
+                            false => one.to_string(),
+                        });
+                write!(f, "anyone at {}", Vec::from_iter(names).join(" or "))?;
+            }
+        }
+        write!(f, " can {} through {}", self.can, self.service)?;
+
+        let ports = Vec::from_iter(self.ports.iter().map(u16::to_string));
+        match ports.as_slice() {
+            [] => Ok(()),
+            [port] => write!(f, " (port {port})"),
+            _ => write!(f, " (ports {})", ports.join(", ")),
+        }
+    }
+}
+
+/// Lists what is open with the firewall that the hosts have now; before the first deploy, with that
+/// of the inventory. The widest audience comes first.
+///
+/// # Errors
+/// [`PlanError::Render`] if a text under `security.exposure` can't be rendered.
+pub fn current_exposures(input: PlanInput<'_>) -> Result<Vec<Exposure>, PlanError> {
+    match input.records().next() {
+        Some(_) => exposures_behind(
+            input,
+            deployed_firewall(input.cluster, input.facts).as_ref(),
+        ),
+        None => exposures_behind(input, input.cluster.firewall.as_ref()),
+    }
+}
+
+/// Warns of what other machines can do after a plan; `None` if that is nothing.
+pub(crate) fn exposure_warning(input: PlanInput<'_>) -> Result<Option<Problem>, PlanError> {
+    let mut exposures = exposures_behind(input, input.cluster.firewall.as_ref())?;
+    exposures.retain(|one| one.who != Audience::Hosts);
+
+    let warning = Problem::new(ErrorCode::PortsStayOpen, "this is open without a login")
+        .with_log(Vec::from_iter(exposures.iter().map(ToString::to_string)))
+        .with_help(exposure_help(input.cluster.firewall.as_ref()));
+    Ok((!exposures.is_empty()).then_some(warning))
+}
+
+/// Says how to keep strangers out, given the inventory's firewall.
+#[must_use]
+pub fn exposure_help(firewall: Option<&Firewall>) -> &'static str {
+    match firewall {
+        None => {
+            "to keep strangers out, add `firewall: { allow: [ADDRESS] }` with the addresses of your clients to the inventory, and deploy"
+        }
+        Some(_) => {
+            "after a deploy, only those under `firewall.allow` can connect; name only machines that you trust there"
+        }
+    }
+}
+
+fn exposures_behind(
+    input: PlanInput<'_>,
+    firewall: Option<&Firewall>,
+) -> Result<Vec<Exposure>, PlanError> {
+    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    list_exposures(
+        &render_context(input, &placement, &PackageTrees::new()),
+        firewall,
+    )
+}
+
+/// Lists what the planned instances expose behind a firewall.
+pub(crate) fn list_exposures(
+    context: &RenderContext<'_>,
+    firewall: Option<&Firewall>,
+) -> Result<Vec<Exposure>, PlanError> {
+    let instances: Vec<&InstanceView> = context.planned_instances().collect();
+    let mut found: IndexMap<(Audience, &ServiceName, String), BTreeSet<u16>> = IndexMap::new();
+
+    // The instances of a role differ only in their ports.
+    let distinct = instances.iter().map(|one| {
+        (
+            (
+                RoleRef::of_instance(&one.id),
+                Vec::from_iter(one.ports.values()),
+            ),
+            one,
+        )
+    });
+    for instance in BTreeMap::from_iter(distinct).into_values() {
+        let service = &instance.id.service;
+        for (name, port) in &instance.ports {
+            let who = audience_of(context, firewall, instance, name);
+            let endpoints = endpoints_at(context, instance, *port);
+            if endpoints.is_empty() {
+                let can = describe_access(context, instance, name)?;
+                found
+                    .entry((who.clone(), service, can))
+                    .or_default()
+                    .insert(*port);
+            }
+
+            // A port of the load balancer is as open as the port behind it, unless it adds a login.
+            for endpoint in endpoints.iter().filter(|one| one.spec.password.is_none()) {
+                let is_behind = |one: &&InstanceView| {
+                    one.id.service == endpoint.service.name && one.id.role == *endpoint.role
+                };
+                if let Some(backend) = instances.iter().copied().find(is_behind) {
+                    let can = describe_access(context, backend, &endpoint.spec.port)?;
+                    found
+                        .entry((who.clone(), &backend.id.service, can))
+                        .or_default()
+                        .insert(*port);
+                }
+            }
+        }
+
+        if security_of(context, instance).is_some_and(|one| one.exposure.contains_key(RANDOM_PORTS))
+        {
+            let clients = firewall.map(|one| clients_of_random_ports(context, one, instance));
+            let can = describe_access(context, instance, RANDOM_PORTS)?;
+            found
+                .entry((audience_of_clients(instance, clients), service, can))
+                .or_default();
+        }
+
+        // The firewall knows only ports.
+        if instance.ports.is_empty() {
+            let can = describe_access(context, instance, OTHER_PORTS)?;
+            found.entry((Audience::Network, service, can)).or_default();
+        }
+    }
+
+    let mut exposures = Vec::new();
+    for ((who, service, can), ports) in found.into_iter().filter(|((_, _, can), _)| !can.is_empty())
+    {
+        exposures.push(Exposure {
+            who,
+            can,
+            service: service.clone(),
+            ports,
+        });
+    }
+    exposures.sort_by(|a, b| (&a.who, &a.service).cmp(&(&b.who, &b.service)));
+    Ok(exposures)
+}
+
+/// Returns the networks that a firewall lets reach a port of an instance. For a port of the load
+/// balancer, these include the clients of each service behind it.
+pub(crate) fn clients_of_port(
+    context: &RenderContext<'_>,
+    firewall: &Firewall,
+    instance: &InstanceView,
+    port: u16,
+) -> Vec<IpNet> {
+    let endpoints = endpoints_at(context, instance, port);
+    let behind = endpoints.iter().map(|endpoint| &endpoint.service.name);
+    firewall.clients_of(behind.chain([&instance.id.service]))
+}
+
+/// Returns the networks that a firewall lets reach the ports which an instance chooses itself.
+/// Mostly there are none: such a port has no login, even if the service's pages have one.
+pub(crate) fn clients_of_random_ports(
+    context: &RenderContext<'_>,
+    firewall: &Firewall,
+    instance: &InstanceView,
+) -> Vec<IpNet> {
+    match security_of(context, instance) {
+        Some(security) if security.clients_use_random_ports => {
+            firewall.clients_of([&instance.id.service])
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn security_of<'a>(
+    context: &RenderContext<'a>,
+    instance: &InstanceView,
+) -> Option<&'a ServiceSecuritySpec> {
+    let folder = context.catalog.service_folder(&instance.id.service)?;
+    Some(&folder.descriptor.security)
+}
+
+/// Returns the endpoints at a port; none unless the instance is a load balancer.
+fn endpoints_at<'a>(
+    context: &RenderContext<'a>,
+    instance: &InstanceView,
+    port: u16,
+) -> Vec<PlacedEndpoint<'a>> {
+    let role = context
+        .catalog
+        .role_spec(&instance.id.service, &instance.id.role);
+    if !role.is_some_and(|role| role.load_balancer) {
+        return Vec::new();
+    }
+    let mut endpoints = context.cluster.balanced_endpoints(context.catalog);
+    endpoints.retain(|endpoint| endpoint.listen_port() == port);
+    endpoints
+}
+
+fn audience_of(
+    context: &RenderContext<'_>,
+    firewall: Option<&Firewall>,
+    instance: &InstanceView,
+    port_name: &String,
+) -> Audience {
+    if security_of(context, instance).is_some_and(|one| one.local_ports.contains(port_name)) {
+        return Audience::Hosts;
+    }
+    let port = instance.ports[port_name];
+    let clients = firewall.map(|one| clients_of_port(context, one, instance, port));
+    audience_of_clients(instance, clients)
+}
+
+/// `clients` is `None` without a firewall.
+fn audience_of_clients(instance: &InstanceView, clients: Option<Vec<IpNet>>) -> Audience {
+    let address = instance.address.parse::<IpAddr>();
+    if address.is_ok_and(|address| address.is_loopback()) {
+        return Audience::Hosts;
+    }
+    let Some(clients) = clients else {
+        return Audience::Network;
+    };
+
+    match clients.first() {
+        None => Audience::Hosts,
+        Some(first) if first.prefix_len() == 0 => Audience::Network,
+        Some(_) => Audience::Clients(clients),
+    }
+}
+
+/// Returns what a port lets strangers do; empty if nothing.
+fn describe_access(
+    context: &RenderContext<'_>,
+    instance: &InstanceView,
+    port_name: &str,
+) -> Result<String, PlanError> {
+    let id = &instance.id;
+    let Some(folder) = context.catalog.service_folder(&id.service) else {
+        return Ok(String::new());
+    };
+
+    let texts = &folder.descriptor.security.exposure;
+    let Some(template) = texts.get(port_name).or_else(|| texts.get(OTHER_PORTS)) else {
+        let role = context.catalog.role_spec(&id.service, &id.role);
+        let is_closed = context.cluster.security.state.phase == SecurityPhase::Closed
+            && role.is_some_and(|role| role.tls.is_some());
+        let is_open = !is_closed && !instance.ports.is_empty();
+        return Ok(if is_open { "send requests" } else { "" }.to_owned());
+    };
+
+    let values = json!({
+        "security": context.security_values(instance),
+        "service": context.cluster.services[&id.service].settings,
+    });
+    let place = format!("{}/service.yaml (exposure)", folder.origin);
+    Ok(context
+        .renderer
+        .render(&place, template, &Value::from(Serde(values)))?)
+}

@@ -1,0 +1,120 @@
+//! The firewall's files on a host, and what they say. `operations/firewall.rs` writes them.
+
+use tracing::debug;
+
+use sdtd_facts::{Facts, FactsRequest, HostFacts};
+use sdtd_inventory::{Cluster, Firewall, Host};
+use sdtd_model::id::HostName;
+
+use super::paths::HostPaths;
+
+/// The name of the firewall's unit, before that of the cluster.
+pub(crate) const FIREWALL_UNIT: &str = "sdtd-firewall-";
+/// The package of the distribution that has `nft`.
+pub(crate) const NFT_PACKAGE: &str = "nftables";
+/// Either shows that a host has `nft`. Predicted facts know only the second.
+pub(crate) const NFT_MARKERS: [&str; 2] = ["/usr/sbin/nft", "/var/lib/dpkg/info/nftables.md5sums"];
+
+/// The names of the firewall's parts on a host.
+pub(crate) struct FirewallPaths {
+    /// Its systemd unit, without a suffix.
+    pub unit: String,
+    pub unit_file: String,
+    /// The folder of all files below.
+    pub folder: String,
+    pub script: String,
+    pub rules: String,
+    /// A line for each host of the cluster: its name, and its addresses.
+    pub hosts: String,
+    /// The [`Firewall`] from which the rules were made, as JSON.
+    pub settings: String,
+    /// Exists if the files were loaded since their last change.
+    pub marker: String,
+}
+
+impl FirewallPaths {
+    pub fn new(cluster: &Cluster, host: &Host) -> Self {
+        let paths = HostPaths::new(cluster, host);
+        let folder = format!("{}/firewall", paths.state_folder());
+        let unit = format!("{FIREWALL_UNIT}{}", cluster.name);
+        Self {
+            unit_file: paths.systemd_unit_file(&unit),
+            unit,
+            script: format!("{folder}/firewall.sh"),
+            rules: format!("{folder}/rules.nft"),
+            hosts: format!("{folder}/hosts"),
+            settings: format!("{folder}/settings.json"),
+            marker: format!("{folder}/loaded"),
+            folder,
+        }
+    }
+
+    /// Asks for the files in any case: a firewall that has left the inventory must be removed.
+    pub fn add_to_request(self, cluster: &Cluster, request: &mut FactsRequest) {
+        request.paths.extend([
+            self.folder,
+            self.unit_file,
+            self.script,
+            self.rules,
+            self.hosts,
+            self.settings,
+        ]);
+        request.markers.insert(self.marker);
+        if cluster.firewall.is_some() {
+            request.markers.extend(NFT_MARKERS.map(str::to_owned));
+            request.units.insert(self.unit);
+        }
+    }
+
+    /// Returns the addresses that the firewall admits for a host of the cluster.
+    pub fn admitted_addresses<'a>(&self, facts: &'a HostFacts, host: &HostName) -> Vec<&'a str> {
+        let text = facts.files.get(&self.hosts).map_or("", |file| &file.text);
+        let lines = text.lines().filter_map(|line| line.split_once(' '));
+        lines
+            .filter(|(name, _)| *name == host.as_str())
+            .flat_map(|(_, addresses)| addresses.split(' '))
+            .collect()
+    }
+}
+
+/// Returns the networks that any host lets in now; `None` if a host of the cluster has no firewall.
+pub(crate) fn deployed_firewall(cluster: &Cluster, facts: &Facts) -> Option<Firewall> {
+    let mut widest = Firewall::default();
+    for (name, facts) in facts.iter().filter(|(_, facts)| facts.record.is_some()) {
+        let paths = FirewallPaths::new(cluster, cluster.hosts.get(name)?);
+        let is_stopped = facts
+            .units
+            .get(&paths.unit)
+            .is_some_and(|unit| unit.state != "active");
+        if is_stopped || !facts.markers.contains(&paths.marker) {
+            return None;
+        }
+
+        let firewall: Firewall = serde_json::from_str(&facts.files.get(&paths.settings)?.text)
+            .inspect_err(
+                |error| debug!(host = %name, %error, "the firewall's settings are damaged"),
+            )
+            .ok()?;
+        widest.all.extend(firewall.all);
+        for (service, networks) in firewall.by_service {
+            widest
+                .by_service
+                .entry(service)
+                .or_default()
+                .extend(networks);
+        }
+    }
+    Some(widest)
+}
+
+/// Whether sdtd's own firewall on `to` refuses the host `from` until the next deploy.
+#[must_use]
+pub fn awaits_admission(cluster: &Cluster, facts: &Facts, from: &HostName, to: &HostName) -> bool {
+    let paths = FirewallPaths::new(cluster, &cluster.hosts[to]);
+    let address = cluster.hosts[from].address.as_str();
+    facts.get(to).is_some_and(|facts| {
+        let is_admitted = facts.markers.contains(&paths.marker)
+            && paths.admitted_addresses(facts, from).contains(&address);
+        facts.files.contains_key(&paths.hosts) && !is_admitted
+    })
+}

@@ -1,0 +1,308 @@
+//! The firewall: one nftables table on each host, which `templates/_lib/firewall.nft.j2` explains.
+//!
+//! 1. Before any instance of a stage changes, all hosts admit the hosts that join or leave in it.
+//! 2. After the last stage, the hosts and ports that have left are taken out.
+//! 3. A rollback leaves the firewall alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use ipnet::IpNet;
+use serde_json::{Value, json};
+
+use sdtd_facts::{Facts, HostFacts};
+use sdtd_inventory::{Cluster, Firewall, Host, HostConnection};
+use sdtd_plan_model::{Batch, InstanceView, Step, UnitChange};
+
+use crate::check::exposure::{clients_of_port, clients_of_random_ports};
+use crate::desired::compare::StepCollector;
+use crate::desired::{DesiredFile, sdtd_file};
+use crate::hosts::firewall::{FirewallPaths, NFT_MARKERS, NFT_PACKAGE};
+use crate::input::PlanError;
+use crate::records::predicted_facts::facts_after_waves;
+use crate::view::client_addresses::floating_address;
+
+use super::clean_up::push_final_operation;
+use super::host_preparation::sdtd_folder;
+use super::stage_context::StageContext;
+use super::{Dependency, FoundOperations, Operation, OperationKind};
+
+/// The seconds that loading or deleting the table may take.
+const WITHIN: u64 = 60;
+
+/// Whether a firewall has the hosts and instances that leave in the stage.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leavers {
+    Included,
+    Gone,
+}
+
+/// Adds the operations that give the hosts the inventory's firewall, or take theirs away.
+///
+/// # Errors
+/// [`PlanError::Render`] if a template of the firewall can't be rendered.
+pub(crate) fn push_firewall_changes(
+    stage: &StageContext<'_>,
+    found: &mut FoundOperations,
+) -> Result<(), PlanError> {
+    if stage.input.options.is_rollback {
+        return Ok(());
+    }
+    let cluster = stage.context.cluster;
+    let title = match cluster.firewall {
+        Some(_) => "set up the firewall",
+        None => "remove the firewall",
+    };
+
+    let batches = firewall_batches(stage, stage.context.facts, Leavers::Included, found)?;
+    let first = Operation::on_hosts(OperationKind::ConfigureFirewall, title, batches);
+
+    let has_leavers = !stage.leaving.is_empty() || cluster.leaving_hosts().next().is_some();
+    if has_leavers && stage.stage.is_final() && cluster.firewall.is_some() {
+        let facts = facts_after_waves(stage.context.facts, std::slice::from_ref(&first.wave), &[]);
+        let batches = firewall_batches(stage, &facts, Leavers::Gone, found)?;
+        let title = "remove old members from the firewall";
+        push_final_operation(OperationKind::NarrowFirewall, title, batches, found);
+    }
+    found.push(first.after_on_host([Dependency::HostPreparation]));
+    Ok(())
+}
+
+/// Returns the steps that remove the firewall from a host; none if it has none.
+pub(super) fn firewall_removal(cluster: &Cluster, host: &Host, facts: &HostFacts) -> Vec<Step> {
+    let paths = FirewallPaths::new(cluster, host);
+    if !facts.dirs.contains_key(&paths.folder) {
+        return Vec::new();
+    }
+
+    let mut steps = vec![
+        Step::remove(paths.marker),
+        Step::Unit {
+            unit: paths.unit,
+            to: UnitChange::Disable,
+            within: WITHIN,
+        },
+    ];
+    if facts.files.contains_key(&paths.script) {
+        let marker = format!("{}/deleted", paths.folder);
+        // An interrupted run may have left it, and another one may have loaded the rules since.
+        steps.push(Step::remove(marker.clone()));
+        steps.push(Step::Once {
+            name: "delete the firewall's rules".to_owned(),
+            hook: paths.script,
+            marker,
+            user: None,
+            env: [("SDTD_FIREWALL".to_owned(), "delete".to_owned())].into(),
+            within: WITHIN,
+        });
+    }
+    steps.extend([paths.unit_file, paths.folder].map(Step::remove));
+    steps
+}
+
+fn firewall_batches(
+    stage: &StageContext<'_>,
+    facts: &Facts,
+    leavers: Leavers,
+    found: &mut FoundOperations,
+) -> Result<Vec<Batch>, PlanError> {
+    let cluster = stage.context.cluster;
+    let mut batches = Vec::new();
+    for host in hosts_of(cluster, leavers) {
+        let (Some(facts), HostConnection::Ssh { .. }) = (facts.get(&host.name), &host.connection)
+        else {
+            continue;
+        };
+
+        let paths = FirewallPaths::new(cluster, host);
+        let steps = match &cluster.firewall {
+            // One that it has must admit the hosts that take over its data.
+            Some(_) if host.leaving && !facts.dirs.contains_key(&paths.folder) => continue,
+            Some(firewall) => {
+                let mut files = render_files(stage, firewall, host, leavers)?;
+                files.push(hosts_file(stage, &paths, facts, leavers));
+                loading_steps(paths, facts, &files)
+            }
+            None => StepCollector {
+                steps: firewall_removal(cluster, host, facts),
+                unchanged: 0,
+            },
+        };
+        batches.extend(found.batch_on(&host.name, steps));
+    }
+    Ok(batches)
+}
+
+fn hosts_of(cluster: &Cluster, leavers: Leavers) -> impl Iterator<Item = &Host> {
+    // A replaced host that comes back must not rejoin with its old data.
+    cluster.hosts.values().filter(move |host| {
+        !host.leaving || leavers == Leavers::Included && !cluster.replaced.contains_key(&host.name)
+    })
+}
+
+fn loading_steps(paths: FirewallPaths, facts: &HostFacts, files: &[DesiredFile]) -> StepCollector {
+    let mut steps = StepCollector::default();
+    if !NFT_MARKERS.iter().any(|path| facts.markers.contains(*path)) {
+        steps.steps.push(Step::Distribution {
+            package: NFT_PACKAGE.to_owned(),
+            uploaded: None,
+            // It would delete the rules of all other software.
+            quiet: vec!["nftables.service".to_owned()],
+        });
+    }
+
+    let root = "root".to_owned();
+    steps.add_folder(facts, &sdtd_folder(paths.folder), Some(&root));
+    for file in files {
+        steps.add_file(facts, file, Some(&root));
+    }
+
+    let unit = facts.units.get(&paths.unit);
+    let is_running = unit.is_some_and(|unit| unit.active && unit.enabled);
+    let is_loaded = facts.markers.contains(&paths.marker);
+    if steps.steps.is_empty() && is_running && is_loaded {
+        return steps;
+    }
+
+    if is_loaded {
+        steps.steps.insert(0, Step::remove(paths.marker.clone()));
+    }
+    // Enabling makes systemd read a changed unit file.
+    let change = if is_running {
+        UnitChange::Enable
+    } else {
+        UnitChange::Start
+    };
+    steps.add_unit_change(&paths.unit, change, WITHIN);
+    steps.steps.push(Step::Once {
+        name: "load the rules".to_owned(),
+        hook: paths.script,
+        marker: paths.marker,
+        user: None,
+        env: BTreeMap::new(),
+        within: WITHIN,
+    });
+    steps
+}
+
+fn render_files(
+    stage: &StageContext<'_>,
+    firewall: &Firewall,
+    host: &Host,
+    leavers: Leavers,
+) -> Result<Vec<DesiredFile>, PlanError> {
+    let context = stage.context;
+    let paths = FirewallPaths::new(context.cluster, host);
+    let leaving = stage
+        .leaving
+        .iter()
+        .filter(|_| leavers == Leavers::Included);
+    let all = stage.desired.iter().chain(leaving).map(|one| &one.member);
+    let instances: Vec<&InstanceView> = all.filter(|one| one.id.host == host.name).collect();
+
+    let mut ports: BTreeMap<Vec<IpNet>, BTreeSet<u16>> = BTreeMap::new();
+    let mut users = BTreeMap::new();
+    for instance in &instances {
+        for port in instance.ports.values() {
+            let clients = clients_of_port(context, firewall, instance, *port);
+            ports.entry(clients).or_default().insert(*port);
+        }
+        if let Some(user) = instance.user.as_ref().filter(|user| *user != "root") {
+            let clients = clients_of_random_ports(context, firewall, instance);
+            users.insert(user, by_family(&clients));
+        }
+    }
+    let groups = ports
+        .iter()
+        .map(|(clients, ports)| (ports, by_family(clients)));
+    let values = json!({
+        "cluster": context.cluster.name,
+        "folder": paths.folder,
+        "units": BTreeSet::from_iter(instances.iter().map(|one| &one.unit)),
+        "port_groups": Vec::from_iter(groups),
+        "users": users,
+    });
+
+    let settings = serde_json::to_string(firewall).unwrap_or_default() + "\n";
+    let mut files = vec![sdtd_file(paths.settings, settings)];
+    for (path, template, mode) in [
+        (paths.script, "firewall.sh.j2", "0755"),
+        (paths.rules, "firewall.nft.j2", "0644"),
+        (paths.unit_file, "firewall.service.j2", "0644"),
+    ] {
+        let text = context.render_shared_template(template, values.clone())?;
+        files.push(DesiredFile {
+            mode: mode.to_owned(),
+            is_internal: false,
+            ..sdtd_file(path, text)
+        });
+    }
+    Ok(files)
+}
+
+/// Returns networks by the name that nftables has for their protocol.
+fn by_family(networks: &[IpNet]) -> Value {
+    let (ip, ip6): (Vec<IpNet>, Vec<IpNet>) = networks.iter().partition(|one| one.addr().is_ipv4());
+    json!({ "ip": ip, "ip6": ip6 })
+}
+
+fn hosts_file(
+    stage: &StageContext<'_>,
+    paths: &FirewallPaths,
+    facts: &HostFacts,
+    leavers: Leavers,
+) -> DesiredFile {
+    let mut text = String::new();
+    for host in hosts_of(stage.context.cluster, leavers) {
+        let admitted = paths.admitted_addresses(facts, &host.name);
+        let is_off = !stage.context.facts.contains_key(&host.name);
+        let addresses = if is_off && admitted.contains(&host.address.as_str()) {
+            admitted.join(" ")
+        } else {
+            source_addresses(stage, host).join(" ")
+        };
+        text += &format!("{} {addresses}\n", host.name);
+    }
+    DesiredFile {
+        is_internal: false,
+        ..sdtd_file(paths.hosts.clone(), text)
+    }
+}
+
+/// Returns a host's address, and its others nearby: a board with both a cable and Wi-Fi connects
+/// from either. Addresses outside of that /16 are those of containers, VPNs and the like.
+fn source_addresses(stage: &StageContext<'_>, host: &Host) -> Vec<String> {
+    let context = stage.context;
+    let resolved = context
+        .facts
+        .values()
+        .filter_map(|facts| facts.resolves.get(&host.address));
+    let known = [&host.address]
+        .into_iter()
+        .chain(resolved)
+        .filter_map(|text| text.parse().ok());
+    let known: Vec<Ipv4Addr> = known.filter(|one: &Ipv4Addr| !one.is_loopback()).collect();
+    let floating = floating_address(context.cluster, context.catalog);
+
+    let mut addresses = vec![host.address.clone()];
+    for own in context
+        .facts
+        .get(&host.name)
+        .iter()
+        .flat_map(|facts| &facts.addresses)
+    {
+        let text = own.to_string();
+        let is_nearby = known
+            .iter()
+            .any(|one| one.octets()[..2] == own.octets()[..2]);
+        if is_nearby && text != host.address && floating != Some(text.as_str()) {
+            addresses.push(text);
+        }
+    }
+
+    // The only address of a name must not stay admitted when the name has got another one.
+    if host.has_dns_name() && addresses.len() == 2 {
+        addresses.pop();
+    }
+    addresses
+}

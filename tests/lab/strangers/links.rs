@@ -1,0 +1,89 @@
+//! A service plants links in its folders, and root follows none of them.
+
+use crate::support::cli::{Cli, run_with_timeout};
+use crate::support::lab::Lab;
+
+use super::{inventory, run, try_run};
+
+const SERVICES: &str = "services:
+  zookeeper: { servers: 1, heap: 128M }
+  kafka: { brokers: 1, heap: 256M }
+apps:
+  w: { from: ./w, run: sh run.sh }
+";
+const SECRET: &str = "for-root-alone";
+
+/// In each folder of a service, as that service: links to a file and a folder outside, one beside
+/// each file at the name that sdtd writes first, and one in the place of each log.
+const PLANT: &str = r#"for user in zookeeper kafka app-w; do
+  find /etc /opt /var/lib /var/log -type d -user $user ! -path '*/broker*' ! -name version-2 |
+    setpriv --reuid=$user --regid=$user --clear-groups sh -ec 'while read -r folder; do
+      cd "$folder"
+      for file in *; do [ -L "$file" ] || [ ! -f "$file" ] || ln -sf /outside/myid "$file.sdtd-new"; done
+      ln -sf /outside/myid to-file; ln -sfn /outside to-folder
+      case $folder in /var/log/*)
+        for unit in zookeeper-server kafka-broker w-app; do ln -sf /outside/myid $unit.log; done ;;
+      esac
+    done'
+done"#;
+const AS_ZOOKEEPER: &str =
+    "cd /var/lib/zookeeper; setpriv --reuid=zookeeper --regid=zookeeper --clear-groups";
+
+pub fn nothing_outside_is_read_or_changed(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    std::fs::create_dir(cli.path("w")).unwrap();
+    cli.write(
+        "w/run.sh",
+        "echo kept >\"$APP_DATA/note\"; exec sleep infinity\n",
+    );
+    cli.write_inventory(&inventory(1, SERVICES));
+    run(&cli, "deploy");
+
+    // Its time of access is old, so that the kernel notes the next reading.
+    lab.on("pi1", &format!("umask 077; mkdir /outside; echo {SECRET} >/outside/myid; touch -a -d 2001-01-01 /outside/myid"));
+    let describe = "stat -c '%n %U %a %s %z' /outside /outside/*; stat -c %x /outside/myid";
+    let before = lab.on("pi1", describe);
+    let run_safely = |line: &str| {
+        let output = try_run(&cli, line);
+        assert!(!output.combined().contains(SECRET), "{output}");
+        assert_eq!(lab.on("pi1", describe), before, "after {output}");
+        output
+    };
+
+    lab.on("pi1", PLANT);
+    lab.on("pi1", &format!("{AS_ZOOKEEPER} chmod 640 server/myid"));
+    run_safely("deploy")
+        .assert_success()
+        .assert_contains(&["myid"]);
+    run_safely("logs").assert_contains(&["is not a plain file"]);
+    run_safely("support --out support.tar.gz").assert_success();
+    run_safely("backup --to backups").assert_success();
+    run_safely("restore --from backups --replace").assert_success();
+    let search =
+        format!("! find support.tar.gz backups -type f -exec zcat -f {{}} + | grep -a {SECRET}");
+    run_with_timeout(&mut cli.shell(&search), 30).assert_success();
+
+    let owned = lab.on("pi1", "find /etc /opt ! -user root ! -type l -perm -o=r");
+    assert_eq!(owned, "", "packages and configuration belong to root");
+
+    // Now in the place of what sdtd manages: a file, and then folders.
+    lab.on(
+        "pi1",
+        &format!("{AS_ZOOKEEPER} ln -sf /outside/myid server/myid"),
+    );
+    run_safely("deploy").assert_success();
+    lab.on(
+        "pi1",
+        &format!("{AS_ZOOKEEPER} sh -c 'mv tmp old-tmp; ln -s /outside tmp'"),
+    );
+    run_safely("deploy").assert_contains(&["/var/lib/zookeeper/tmp is a link"]);
+    lab.on(
+        "pi1",
+        &format!("{AS_ZOOKEEPER} sh -c 'mv server old; ln -s /outside server'"),
+    );
+    for line in ["plan --json", "deploy", "support --out second.tar.gz"] {
+        run_safely(line);
+    }
+    run_safely("destroy").assert_success();
+}
