@@ -169,6 +169,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,
     strangers::all_services::engines_refuse_strangers_and_other_sites,
     strangers::all_services::stores_refuse_strangers_and_ask_for_logins,
+    strangers::earlier_version::a_running_cluster_is_hardened_in_one_roll,
     strangers::firewall::only_allowed_clients_connect_while_the_cluster_changes,
     strangers::firewall::sdtd_works_through_ssh_and_follows_new_addresses,
     strangers::links::nothing_outside_is_read_or_changed,

@@ -24,14 +24,14 @@ pub fn only_allowed_clients_connect_while_the_cluster_changes(lab: &mut Lab) {
         run(&cli, command).assert_contains(&[warning, "firewall:"]);
     }
 
-    // A port that no descriptor names, and one of other software.
-    listen_as(lab, "kafka", 20001);
-    listen_as(lab, "pi", 20002);
     lab.on(
         "pi1",
         &format!("ip address add {IPV6_ADDRESS}/64 dev host0 nodad"),
     );
     lab.on(STRANGER, "ip address add fd77::5/64 dev host0 nodad");
+    // A port that no descriptor names, and one of other software.
+    listen_as(lab, "kafka", 20001);
+    listen_as(lab, "pi", 20002);
     assert_reachable(lab, "pi1", &[22, 2181, 9092, 20001, 20002]);
 
     let mut load = Load::start(&cli, &path, "guarded");

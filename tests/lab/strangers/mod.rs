@@ -1,6 +1,7 @@
 //! Strangers on the network, and services that were broken into.
 
 pub mod all_services;
+pub mod earlier_version;
 pub mod firewall;
 pub mod links;
 
