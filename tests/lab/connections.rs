@@ -27,6 +27,10 @@ pub fn hosts_are_reached_through_a_jump_host(lab: &mut Lab) {
         .text(),
     );
 
+    // An included file could run programs, so the user is asked once.
+    cli.run(&["status", "--yes", path_str(&inventory)])
+        .assert_success();
+
     let count = "journalctl -q --no-pager -o cat | grep -c 'Accepted publickey for pi from 10.77.0.1 ' || true";
     let before: u32 = lab.on("pi4", count).trim().parse().unwrap();
     cli.assert_up_to_date(&inventory);

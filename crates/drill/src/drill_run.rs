@@ -469,10 +469,11 @@ impl DrillRun<'_> {
 
         let outcome = match self.report.wrong.first() {
             None => Outcome::Ok {
-                detail: Some(match self.drill.fault {
-                    FaultSpec::Lose => "the loss on purpose was noticed".to_owned(),
-                    _ => "no acknowledged message is lost".to_owned(),
-                }),
+                detail: match self.drill.fault {
+                    // Its last evidence is the judgment, with the number of lost messages.
+                    FaultSpec::Lose => self.report.evidence.last().cloned(),
+                    _ => Some("no acknowledged message is lost".to_owned()),
+                },
             },
             Some(_) => Outcome::Failed {
                 error: Problem::new(ErrorCode::DrillFailed, self.report.wrong.join("; ")),
