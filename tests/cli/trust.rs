@@ -46,6 +46,27 @@ fn commands_of_an_ssh_configuration_need_consent() {
 }
 
 #[test]
+fn paths_that_ssh_would_misread_are_refused() {
+    let cli = Cli::new();
+    let command = format!("ProxyCommand touch {}", cli.path("ran").display());
+    cli.write("cf[g]", "Port 1\n");
+    cli.write("cfg", &command);
+    let folder = "k\"\nProxyCommand touch ran #";
+    cli.write(&format!("{folder}/key"), "");
+
+    for (inventory, ssh) in [
+        ("inventory.yaml".to_owned(), "config: './cf[g]'"),
+        (format!("{folder}/inventory.yaml"), "port: 1, key: ./key"),
+    ] {
+        let text = format!("{CLUSTER}hosts: {{ n1: 127.0.0.9 }}\nssh: {{ {ssh} }}\n");
+        cli.write(&inventory, &text);
+        let output = cli.run(&["plan", &inventory]);
+        assert!(!cli.path("ran").exists(), "{output}");
+        output.assert_code(2).assert_contains(&["misread"]);
+    }
+}
+
+#[test]
 fn scripts_in_the_root_of_a_local_host_need_consent() {
     let cli = Cli::new();
     cli.write_inventory(&format!(

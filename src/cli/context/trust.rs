@@ -41,6 +41,10 @@ const HARMLESS_SSH_KEYWORDS: [&str; 14] = [
     "userknownhostsfile",
 ];
 
+/// The signs that end or change the path of an `Include`. With one, ssh would read another file than
+/// the one that was checked.
+const EXPANDED_BY_INCLUDE: [char; 7] = ['"', '\\', '*', '?', '[', '$', '%'];
+
 /// What the user allows the inventories of one folder to run.
 pub(super) struct FolderTrust {
     folder: PathBuf,
@@ -75,7 +79,11 @@ impl FolderTrust {
         let mut configs = BTreeSet::new();
         for host in cluster.hosts.values() {
             match &host.connection {
-                HostConnection::Ssh { config, .. } => configs.extend(config),
+                HostConnection::Ssh { config, key, .. } => {
+                    refuse_special_path("ssh.key", key.as_deref(), &['"', '\\'])?;
+                    refuse_special_path("ssh.config", config.as_deref(), &EXPANDED_BY_INCLUDE)?;
+                    configs.extend(config);
+                }
                 HostConnection::Local { root: None } => {}
                 HostConnection::Local { root: Some(root) } => {
                     // With `--yes`, the deploy that fills the folder saves later commands the question.
@@ -137,6 +145,22 @@ impl FolderTrust {
             debug!(%error, "could not keep a consent, so the next run asks again");
         }
     }
+}
+
+/// These paths become a line of ssh's configuration, which has no way to escape all signs.
+fn refuse_special_path(
+    key: &str,
+    path: Option<&Path>,
+    signs: &[char],
+) -> Result<(), CommandFailure> {
+    let path = path.map(Path::to_string_lossy).unwrap_or_default();
+    let Some(sign) = path.chars().find(|c| c.is_control() || signs.contains(c)) else {
+        return Ok(());
+    };
+    let cause = format!("the path of `{key}` has {sign:?}, which ssh would misread: {path:?}");
+    let problem =
+        Problem::new(ErrorCode::InvalidValue, cause).with_help("rename the file or its folder");
+    Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
 fn is_harmless(line: &str) -> bool {
