@@ -418,12 +418,14 @@ fn write_instances(
                 write_text(svg, x + GAP, y + 19 + (line + 1) * LINE, FAINT, &ports);
             }
             if let Some(badge) = badge {
+                // Beside the role there is room for one fact, such as `controller`.
+                let fact = badge.text.split(", ").next().unwrap_or_default();
                 write_text(
                     svg,
                     x + width - GAP,
                     y + 18,
                     &format!(r#"{FAINT} text-anchor="end""#),
-                    &badge.text,
+                    fact,
                 );
             }
             svg.push_str("</g>\n");

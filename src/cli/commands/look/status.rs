@@ -36,7 +36,9 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
 use crate::cli::context::run::{CommandRun, begin_unlogged_run};
 use crate::cli::context::service_handle::ServiceHandle;
-use crate::cli::context::unreachable::{fail_if_hosts_are_missing, split_host_errors};
+use crate::cli::context::unreachable::{
+    fail_if_hosts_are_missing, missing_hosts_kind, split_host_errors,
+};
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::output_error;
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
@@ -265,11 +267,26 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             .map(ToString::to_string)
             .collect();
         out.write_lines(&newer).map_err(output_error)?;
+        if let Some(advice) = dead_card_advice(&observed) {
+            out.write_wrapped(&advice).map_err(output_error)?;
+        }
     }
 
     fail_if_hosts_are_missing(global, &observed)?;
     let unwell = CommandError::Reported(FailureKind::Unverified);
     if healthy { Ok(()) } else { Err(unwell) }
+}
+
+/// Names the way on if a minority of a deployed cluster's hosts does not answer.
+fn dead_card_advice(observed: &Observed) -> Option<String> {
+    let (host, _) = observed.missing.first()?;
+    let is_deployed = observed.facts.values().any(|facts| facts.record.is_some());
+    let is_minority = missing_hosts_kind(observed) == FailureKind::Unverified;
+    (is_deployed && is_minority).then(|| {
+        format!(
+            "If {host} is dead for good: give it a new card and run `sdtd replace {host}`, or let another host take over with `sdtd replace {host} --with HOST`."
+        )
+    })
 }
 
 /// The partitions that take no writes.
