@@ -186,7 +186,7 @@ impl CaseCheck<'_, '_> {
         if let Some(service) = service.filter(|_| self.check.folder.descriptor.package.is_some()) {
             let request = package_request(input.catalog, service, CpuArchitecture::Aarch64)?;
             let has_empty_folder = request.sources.iter().any(|source| match source {
-                PackageSource::Files { texts, others } => texts.is_empty() && others.is_empty(),
+                PackageSource::Files { texts, others, .. } => texts.is_empty() && others.is_empty(),
                 _ => false,
             });
             if has_empty_folder {

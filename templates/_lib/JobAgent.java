@@ -83,6 +83,8 @@ abstract class JobAgent {
         final boolean ignoresExtraState;
         /** The job's file in HDFS. */
         final Path file;
+        /** Its further jars in HDFS. */
+        final List<Path> jars = new ArrayList<>();
         private final JsonNode definition;
 
         Run(String job, JsonNode run) {
@@ -96,6 +98,7 @@ abstract class JobAgent {
             parallelism = definition.path("parallelism").asInt();
             folder = root + "/" + job;
             file = new Path(folder + "/files/" + definition.path("sha256").asText() + "." + kind);
+            definition.path("jars").forEach(sha256 -> jars.add(new Path(folder + "/files/" + sha256.asText() + ".jar")));
         }
 
         /** Returns the program's arguments, with references replaced. */
@@ -178,7 +181,8 @@ abstract class JobAgent {
                 return null;
             case "prune":
                 for (var file : storage.findFiles(run.folder + "/files/*")) {
-                    if (!file.getPath().getName().equals(run.file.getName())) {
+                    var name = file.getPath().getName();
+                    if (!name.equals(run.file.getName()) && run.jars.stream().noneMatch(jar -> jar.getName().equals(name))) {
                         storage.hdfs.delete(file.getPath(), false);
                     }
                 }

@@ -4,4 +4,4 @@ user: root
 versions: { distribution: {} }
 package:
   link: /opt/sdtd-croniter
-  sources: [{ distribution: { packages: [python3-croniter], home: /usr/share/doc/python3-croniter } }]
+  sources: [{ distribution: { packages: [python3-croniter, tzdata], home: /usr/share/doc/python3-croniter } }]

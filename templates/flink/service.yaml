@@ -57,6 +57,10 @@ settings:
 jobs:
   agent: hooks/agent.sh
   files: { sql: {}, jar: {} }
+  plugins:
+    # Not after the `--` of a comment.
+    pattern: (?m)^(?:[^-\n]|-[^-\n])*?'connector'\s*=\s*'([^']+)'
+    installed: [kafka, upsert-kafka, filesystem, datagen, print, blackhole]
   capacity:
     role: taskmanager
     offers: { slots: "{{ service.slots }}" }

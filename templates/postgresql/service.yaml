@@ -71,6 +71,16 @@ settings:
     type: secret
     help: the password of the user that owns the database for applications; can't change
     fixed: true
+  databases:
+    type: map
+    help: further databases by name, or the one of `database` with extensions; an entry that is removed leaves its database as it is
+    default: {}
+    reserved: &reserved [postgres, template0, template1, replicator, rewinder, public, airflow, grafana]
+    fields:
+      owner: { type: text, help: "the user that owns it; by default one with its name. It can't change", default: "", reserved: *reserved }
+      password: { type: secret, help: "the password of its owner" }
+      extensions: { type: list, help: "the extensions that it has, such as `pg_trgm`", default: [] }
+      init: { type: file, help: "a file of SQL that its owner runs once, when the database is created", default: "" }
   # The database has these passwords from its creation on. Nothing changes them there afterwards.
   password:
     type: secret
@@ -89,20 +99,43 @@ settings:
     help: the password of the user `sdtd` for changes through Patroni's port; can't change
     fixed: true
 references:
+  # One host and no options, since drivers have nothing else in common.
+  primary:
+    for_each: databases
+    needs: [haproxy]
+    value: >-
+      {% from "_lib/postgresql-logins.j2" import url_start -%}
+      {{ url_start(services.postgresql.settings, entry) }}{% include "references/postgresql.host" %}:{% include "references/postgresql.port" -%}
+      /{% include "references/postgresql.database" %}{{ "?sslmode=require" if security.uses_tls else "" }}
   # For libpq, which tries each server until it finds the primary. The keepalives end a connection to a dead host within 10 s.
-  primary: >-
-    {% set settings = services.postgresql.settings -%}
-    {% set login = namespace(password=settings.database_password) -%}
-    {% for sign in "%@/:?#&=+[] " %}{% set login.password = login.password | replace(sign, "%" ~ sign | hex) %}{% endfor -%}
-    postgresql://{{ settings.database }}:{{ login.password }}@{{ services.postgresql.server | map(attribute="at.sql") | join(",") -}}
-    /{{ settings.database }}?target_session_attrs=read-write&connect_timeout=3{{ "&sslmode=require" if security.uses_tls else "" -}}
-    &keepalives_idle=5&keepalives_interval=2&tcp_user_timeout=10000
-  jdbc: >-
-    jdbc:postgresql://{{ services.postgresql.server | map(attribute="at.sql") | join(",") -}}
-    /{{ services.postgresql.settings.database }}?targetServerType=primary&connectTimeout=3
-    {{- "&sslmode=require" if security.uses_tls else "" }}
-  user: "{{ services.postgresql.settings.database }}"
-  password: "{{ services.postgresql.settings.database_password }}"
+  servers:
+    for_each: databases
+    value: >-
+      {% from "_lib/postgresql-logins.j2" import url_start -%}
+      {{ url_start(services.postgresql.settings, entry) }}{{ services.postgresql.server | map(attribute="at.sql") | join(",") -}}
+      /{% include "references/postgresql.database" %}?target_session_attrs=read-write&connect_timeout=3
+      {{- "&sslmode=require" if security.uses_tls else "" }}&keepalives_idle=5&keepalives_interval=2&tcp_user_timeout=10000
+  jdbc:
+    for_each: databases
+    value: >-
+      jdbc:postgresql://{{ services.postgresql.server | map(attribute="at.sql") | join(",") -}}
+      /{% include "references/postgresql.database" %}?targetServerType=primary&connectTimeout=3
+      {{- "&sslmode=require" if security.uses_tls else "" }}
+  # Some drivers check the certificate, which has the load balancers' public addresses.
+  host:
+    for_each: databases
+    needs: [haproxy]
+    value: >-
+      {% set nearest %}{% include "references/haproxy.address" %}{% endset -%}
+      {{ host.address if security.uses_tls and nearest == host.local_address else nearest }}
+  port: { for_each: databases, needs: [haproxy], value: '{{ services.haproxy.proxy[0].ports["postgresql-primary"] }}' }
+  database: { for_each: databases, value: "{{ entry or services.postgresql.settings.database }}" }
+  user:
+    for_each: databases
+    value: '{% from "_lib/postgresql-logins.j2" import owner %}{{ owner(services.postgresql.settings, entry) }}'
+  password:
+    for_each: databases
+    value: '{% from "_lib/postgresql-logins.j2" import password %}{{ password(services.postgresql.settings, entry) }}'
 refuses:
   - when: { database: [postgres, template0, template1, replicator, rewinder, public] }
     because: "PostgreSQL uses this name itself"
@@ -204,7 +237,7 @@ roles:
       - { tcp: sql }
       - &serves { any_of: [*primary, { http: { port: api, path: "/replica?lag=16MB" } }] }
       # `ready` is awaited after each start and reload, so the databases exist before the services that need them start.
-      - { exec: { hook: hooks/create-databases.sh, within: 60 } }
+      - &has_databases { exec: { hook: hooks/create-databases.sh, within: 300 } }
     # The data of a server are deleted only while all others have theirs.
     scale: { option: database-servers, before_removal: [{ others: *serves }] }
     restart:
@@ -223,6 +256,6 @@ roles:
       role_names: { master: primary, replica: standby }
       version: { http: { port: api, path: /patroni, pattern: '"server_version": (\d\d)' } }
       health: *healthy
-    verify: [{ tcp: sql }, *serves, { exec: { hook: hooks/settings.sh, within: 60 } }]
+    verify: [{ tcp: sql }, *serves, *has_databases, { exec: { hook: hooks/settings.sh, within: 60 } }]
 verify:
   - { exec: { hook: hooks/check.sh, within: 60 } }

@@ -3,16 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::net::UnixListener;
+use std::path::Path;
 
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use sdtd_catalog::Catalog;
-use sdtd_inventory::Cluster;
+use sdtd_inventory::{
+    Cluster, ExtraFile, FileSource, InventoryVariables, ReadContext, check_inventory,
+};
 use sdtd_plan::PlanInput;
 use sdtd_plan::packages::missing_packages;
 use sdtd_plan::planning_context::planned_placement;
+use sdtd_plan::view::plan_text::{PlanDetail, changes_text};
 use sdtd_plan_model::{ResourceChange, RoleRef};
 
 use crate::support::plans::{bare, catalog, cluster};
@@ -106,7 +111,7 @@ fn the_file_of_a_secret_is_excluded_from_the_code() {
 fn the_secrets_file_of_the_cluster_is_excluded_from_the_code() {
     let app = AppFolder::new();
     app.write("private/prod.yaml", "passwords: {}\n");
-    std::os::unix::fs::symlink("private/prod.yaml", app.0.path().join("link.yaml")).unwrap();
+    symlink("private/prod.yaml", app.0.path().join("link.yaml")).unwrap();
     let folder = app.0.path().display();
     let text = format!(
         "cluster: c\nhosts: {{ a: a.local }}\nsecrets: {{ file: {folder}/private/prod.yaml }}\n\
@@ -189,4 +194,234 @@ fn each_host_gets_the_wheels_for_its_own_python() {
         .map(|(_, platform)| platform.python_version)
         .collect();
     assert_eq!(pythons, ["3.11", "3.13"]);
+}
+
+/// Returns the causes and helps of an invalid inventory's findings.
+fn findings_of(text: &str) -> String {
+    let context = ReadContext {
+        catalog: &catalog(),
+        variables: &InventoryVariables::new(),
+        folder: Path::new("/inventories"),
+    };
+    format!(
+        "{:?}",
+        check_inventory(text, &context).map(drop).unwrap_err()
+    )
+}
+
+#[test]
+fn exclusions_choose_the_files_and_the_plan_names_the_others() {
+    let app = AppFolder::new();
+    for name in [
+        ".env",
+        ".next/page.js",
+        "tests/a.py",
+        "lib/tests/b.py",
+        "lib/debug.log",
+    ] {
+        app.write(name, "x");
+    }
+    app.write("node_modules/.package-lock.json", "{}");
+    app.write("node_modules/tool/cli.js", "x");
+    fs::create_dir(app.0.path().join("node_modules/.bin")).unwrap();
+    symlink(
+        "../tool/cli.js",
+        app.0.path().join("node_modules/.bin/tool"),
+    )
+    .unwrap();
+
+    let (cluster, catalog) = app.read_cluster(r#"exclude: [./tests, "*.log", "!.next"]"#);
+    let files = &cluster.services["api"].process.files;
+    assert_eq!(
+        Vec::from_iter(files.keys().map(|name| &name["code/".len()..])),
+        [
+            ".next/page.js",
+            "lib/tests/b.py",
+            "main.py",
+            "node_modules/.bin/tool",
+            "node_modules/.package-lock.json",
+            "node_modules/tool/cli.js",
+            "requirements.lock"
+        ]
+    );
+    let link = &files["code/node_modules/.bin/tool"];
+    assert!(matches!(
+        link,
+        ExtraFile::Opaque {
+            from: FileSource::Link(_),
+            ..
+        }
+    ));
+
+    let hosts = cluster.hosts.keys();
+    let facts = hosts.map(|host| (host.clone(), bare(host, 1024))).collect();
+    let plan = sdtd_plan::plan(PlanInput::of_facts(&cluster, &catalog, &facts)).unwrap();
+    let text = changes_text(&plan, PlanDetail::Usual);
+    assert!(
+        text.contains("left out: .env, lib/debug.log, tests"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_folder_that_can_not_be_sent_is_refused_with_the_true_cause() {
+    type Spoil = fn(&Path);
+    let cases: [(Spoil, &str); 4] = [
+        (
+            |odd| symlink("gone", odd).unwrap(),
+            "is a link to `gone`, which does not exist",
+        ),
+        (
+            |odd| symlink(".", odd).unwrap(),
+            "is a link to a folder above itself",
+        ),
+        (
+            |odd| drop(UnixListener::bind(odd).unwrap()),
+            "it is not a regular file",
+        ),
+        (
+            |odd| {
+                fs::create_dir(odd).unwrap();
+                (0..20_000).for_each(|n| fs::write(odd.join(n.to_string()), "").unwrap());
+            },
+            "more than 20000 files, most of them in `odd`",
+        ),
+    ];
+    for (spoil, cause) in cases {
+        let app = AppFolder::new();
+        spoil(&app.0.path().join("odd"));
+        let findings = findings_of(&format!(
+            "cluster: c\nhosts: {{ a: a.local }}\napps:\n  api: {{ from: {}, run: x }}\n",
+            app.0.path().display()
+        ));
+        assert!(findings.contains(cause), "{findings}");
+        assert!(findings.contains(r#"exclude: [\"/odd\"]"#), "{findings}");
+        app.read_cluster(r#"exclude: ["/odd"]"#);
+    }
+}
+
+#[test]
+fn variables_of_the_hosts_are_not_replaced_by_those_of_this_machine() {
+    let app = AppFolder::new();
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local }}\napps:\n  api:\n    from: {}\n    \
+         run: x ${{PORT}} ${{PORT:-1}} $${{BIND}} ${{OWN}} ${{HOME}}\n    env: {{ OWN: '${{APP_DATA}}/db' }}\n",
+        app.0.path().display()
+    );
+    let definition = &cluster(&text, &catalog()).apps["api"];
+    assert_eq!(
+        definition.command.as_deref(),
+        Some("x ${PORT} ${PORT:-1} ${BIND} ${OWN} /home/me")
+    );
+    assert_eq!(definition.env["OWN"], "${APP_DATA}/db");
+}
+
+#[test]
+fn each_database_has_a_url_with_one_host_and_its_owners_login() {
+    let app = AppFolder::new();
+    let text = format!(
+        r#"cluster: c
+hosts: {{ a: a.local, b: b.local }}
+services:
+  zookeeper: {{ servers: 1 }}
+  haproxy: {{}}
+  postgresql:
+    servers: 2
+    database_password: "the/first@password"
+    databases: {{ shop: {{ password: a-second-password }}, archive: {{ owner: shop }} }}
+apps:
+  api:
+    from: {}
+    run: x ${{postgresql.primary}} ${{postgresql.archive.primary}} ${{postgresql.shop.jdbc}}
+    on: 2
+"#,
+        app.0.path().display()
+    );
+    let mut catalog = catalog();
+    let cluster = cluster(&text, &catalog);
+    catalog.add_apps(&cluster.apps).unwrap();
+    let files = Rendered::new(&cluster, &catalog, &"a".parse().unwrap(), &BTreeMap::new());
+    let instance: Json = serde_json::from_str(files.file("instance.json")).unwrap();
+    assert_eq!(
+        instance["references"],
+        serde_json::json!({
+            "postgresql.primary": "postgresql://app:the%2ffirst%40password@127.0.0.1:5000/app",
+            "postgresql.archive.primary": "postgresql://shop:a-second-password@127.0.0.1:5000/archive",
+            "postgresql.shop.jdbc": "jdbc:postgresql://a.local:5432,b.local:5432/shop?targetServerType=primary&connectTimeout=3",
+        })
+    );
+
+    let findings =
+        findings_of(&text.replace("archive: { owner: shop", "archiv: { owner: postgres"));
+    assert!(
+        findings.contains("`postgresql.archiv.primary`"),
+        "{findings}"
+    );
+    assert!(findings.contains("`postgres` is reserved"), "{findings}");
+}
+
+#[test]
+fn routes_share_a_port_and_a_path_only_with_different_host_names() {
+    let app = AppFolder::new();
+    let folder = app.0.path().display();
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local }}\nservices: {{ haproxy: {{}} }}\napps:\n  \
+         one: {{ from: {folder}, static: true, port: 8001, route: {{ host: [a.test, b.test] }} }}\n  \
+         two: {{ from: {folder}, static: true, port: 8002, route: {{ host: c.test }} }}\n  \
+         any: {{ from: {folder}, static: true, port: 8003, route: {{}} }}\n"
+    );
+    cluster(&text, &catalog());
+    let findings = findings_of(&text.replace("c.test", "B.test"));
+    assert!(findings.contains("port 80 is used twice"), "{findings}");
+}
+
+#[test]
+fn a_certificate_needs_its_own_key() {
+    let app = AppFolder::new();
+    for name in ["one", "two"] {
+        let arguments = format!(
+            "req -x509 -newkey ed25519 -nodes -subj /CN=a.test -keyout {name}.key -out {name}.pem"
+        );
+        let mut openssl = std::process::Command::new("openssl");
+        let made = openssl.args(arguments.split(' ')).current_dir(app.0.path());
+        assert!(made.output().unwrap().status.success());
+    }
+    let folder = app.0.path().display();
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local }}\nservices: {{ haproxy: {{}} }}\napps:\n  site:\n    from: {folder}\n    \
+         static: true\n    port: 8001\n    route: {{ certificate: [{folder}/one.pem, {folder}/one.key] }}\n"
+    );
+    let files = &cluster(&text, &catalog()).services["site"].process.files;
+    assert!(!files.contains_key("code/one.key"));
+
+    for (file, cause) in [
+        ("two.key", "does not belong"),
+        ("two.pem", "has no private key"),
+    ] {
+        let findings = findings_of(&text.replace("one.key", file));
+        assert!(findings.contains(cause), "{findings}");
+    }
+}
+
+#[test]
+fn a_job_with_a_connector_that_is_not_installed_needs_jars() {
+    let app = AppFolder::new();
+    app.write(
+        "job.sql",
+        "-- 'connector' = 'hbase'\nCREATE TABLE a WITH ('connector' = 'kafka');\nCREATE TABLE b WITH ('connector'='jdbc');\n",
+    );
+    app.write("jars/connector.jar", "x");
+    let folder = app.0.path().display();
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local, b: b.local, c: c.local }}\nservices: {{ zookeeper: {{}}, hdfs: {{}}, flink: {{}} }}\n\
+         jobs:\n  copy:\n    file: {folder}/job.sql\n"
+    );
+    let findings = findings_of(&text);
+    assert!(
+        findings.contains("line 3 of this file needs `jdbc`"),
+        "{findings}"
+    );
+
+    let cluster = cluster(&format!("{text}    jars: {folder}/jars\n"), &catalog());
+    assert_eq!(cluster.jobs["copy"].definition.jars.len(), 1);
 }

@@ -11,6 +11,7 @@ mod debug_log;
 mod docs;
 mod inherited_files;
 mod init;
+mod lock_requirements;
 mod package_sources;
 mod report;
 mod scale;

@@ -3,6 +3,7 @@
 mod address_change;
 mod alerts;
 mod another_network;
+mod apps;
 mod architectures;
 mod bench;
 mod cassandra;
@@ -164,6 +165,9 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     killed_runs::scaling_zookeeper_continues_after_a_kill,
     killed_runs::an_upgrade_continues_after_a_kill,
     killed_runs::a_replacement_continues_after_a_kill,
+    apps::routes::routes_behave_like_a_reverse_proxy,
+    apps::clients::databases_and_kafka_streams_work_with_security,
+    jobs::flink::a_job_writes_to_postgresql_with_its_own_jars,
     weather::the_weather_example_survives_dead_hosts_and_a_restore,
     architectures::arm64_and_armhf_hosts_are_deployed_rolled_and_scaled,
     releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,

@@ -4,10 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use sdtd_model::id::LoginName;
+
 /// The name of the only role of an app.
 pub const APP_ROLE: &str = "app";
 /// The only version of an app: its code is identified by its content instead.
 pub const APP_VERSION: &str = "current";
+/// The secret setting with the certificate and the key of an app's route, as PEM.
+pub const CERTIFICATE_SETTING: &str = "certificate_secret";
 
 /// How an app of the inventory is started, checked and reached.
 ///
@@ -21,6 +25,12 @@ pub struct AppDefinition {
     /// When the command runs, as the five fields of a crontab;
     /// `None` if it runs all the time, or once.
     pub schedule: Option<String>,
+    /// The time zone of the schedule, by its name in the tz database; `None` for UTC.
+    #[serde(default)]
+    pub timezone: Option<String>,
+    /// The file that a static site serves for paths that have none.
+    #[serde(default)]
+    pub fallback: Option<String>,
     /// The port on which it listens.
     pub port: Option<u16>,
     /// The path that answers with status 200 while it is healthy.
@@ -31,7 +41,11 @@ pub struct AppDefinition {
     pub env: BTreeMap<String, String>,
     /// The names of its secret environment variables.
     pub secrets: BTreeSet<String>,
-    /// The names of the references in `command` and `env`, as `<service>.<name>`.
+    /// For those of its secrets that are the password of a login under `users:`, that login.
+    #[serde(default)]
+    pub logins: BTreeMap<String, LoginName>,
+    /// The names of the references in `command` and `env`, as `<service>.<name>` or
+    /// `<service>.<entry>.<name>`.
     pub references: BTreeSet<String>,
     /// The services and apps that must be ready before it starts.
     pub needs: BTreeSet<String>,
@@ -62,13 +76,20 @@ pub enum AppRunMode {
     Once,
 }
 
-/// The port and the path at which the load balancer accepts the requests for an app.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Which requests the load balancer sends to an app.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct AppRoute {
     /// The port on the load balancer.
     pub port: u16,
     /// The beginning of the requests' paths, such as `/api`.
     pub path: String,
+    /// The host names that the requests ask for, in lower case; any if it is empty.
+    pub hosts: Vec<String>,
+    /// Whether a client stays with one instance.
+    pub is_sticky: bool,
+    /// Whether the setting [`CERTIFICATE_SETTING`] has a certificate for it.
+    pub has_certificate: bool,
 }
 
 /// Returns the name of the setting that holds the value of an app's secret variable.

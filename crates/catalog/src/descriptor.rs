@@ -129,7 +129,7 @@ pub struct ServiceDescriptor {
     /// `${<service>.<name>}`. These *templates* get the values of the app's instance, so they read
     /// this service as `services.<service>`.
     #[serde(default)]
-    pub references: IndexMap<String, String>,
+    pub references: IndexMap<String, ReferenceSpec>,
     /// The setting with an IP address that is always on a healthy host of the load balancer. A
     /// deployment then prints this address instead of those of the hosts.
     /// For services that move an address between hosts.
@@ -425,9 +425,23 @@ pub struct JobEngineSpec {
     /// The extensions of the files that it can run, such as `sql`, each with the settings
     /// that this needs.
     pub files: IndexMap<String, SettingCondition>,
+    /// The plugins that a job's text can name, such as connectors. A job that names one which is
+    /// not installed is refused, unless it has `jars`. For services that run SQL.
+    #[serde(default)]
+    pub plugins: Option<JobPluginsSpec>,
     /// What its workers offer and what a job takes. A plan with a job that does not fit is refused.
     #[serde(default)]
     pub capacity: Option<JobCapacitySpec>,
+}
+
+/// How the text of a job names plugins of its engine.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobPluginsSpec {
+    /// A regular expression whose first group is a plugin's name.
+    pub pattern: String,
+    /// The names of those in the service's package.
+    pub installed: Vec<String>,
 }
 
 /// What the workers of a job engine offer, and what the processes of a job take of that.
@@ -667,8 +681,13 @@ pub struct SettingSpec {
     /// The only values allowed, for texts.
     #[serde(default)]
     pub one_of: Vec<String>,
-    /// The settings of each entry of a `map`: texts, numbers, booleans or lists. One without a
-    /// `default` is required. For services that do the same for several things.
+    /// The values that a text can't have, or the names that the entries of a `map` can't have.
+    /// For services that use some names themselves.
+    #[serde(default)]
+    pub reserved: Vec<String>,
+    /// The settings of each entry of a `map`, of any type but `map`, `folder` and `uuid`. One
+    /// without a `default` is required, unless it is a secret: that becomes the service's setting
+    /// `<map>.<entry>.<field>`. For services that do the same for several things.
     #[serde(default)]
     pub fields: IndexMap<String, SettingSpec>,
     /// The other settings that it needs to have an effect.
@@ -677,19 +696,32 @@ pub struct SettingSpec {
     pub when: SettingCondition,
 }
 
+/// Returns the name of the setting that holds a secret field of an entry of a `map`.
+#[must_use]
+pub fn entry_secret_name(map: &str, entry: &str, field: &str) -> String {
+    format!("{map}.{entry}.{field}")
+}
+
 impl SettingSpec {
+    /// Lists the fields of a `map` that are secrets.
+    pub fn secret_fields(&self) -> impl Iterator<Item = (&String, &Self)> {
+        let fields = self.fields.iter();
+        fields.filter(|(_, field)| field.kind == SettingKind::Secret)
+    }
+
     /// Checks the rules for maps and for secrets. The error says what is wrong.
     pub(super) fn validate(&self, name: &str) -> Result<(), String> {
         if (self.kind == SettingKind::Map) == self.fields.is_empty() {
             return Err("a `map` needs `fields`, and no other type can have them".to_owned());
         }
         for (name, field) in &self.fields {
-            use SettingKind::{Boolean, Integer, List, Text};
-            if !matches!(field.kind, Text | Integer | Boolean | List) {
+            use SettingKind::{Folder, Map, Uuid};
+            if matches!(field.kind, Folder | Map | Uuid) {
                 return Err(format!(
-                    "the field `{name}` must be a `text`, `integer`, `boolean` or `list`"
+                    "the field `{name}` can't be a `map`, `folder` or `uuid`"
                 ));
             }
+            field.validate(name)?;
         }
 
         if self.kind != SettingKind::Secret {
@@ -705,6 +737,56 @@ impl SettingSpec {
             return Err("a secret can't have a `default`: sdtd generates its value".to_owned());
         }
         Ok(())
+    }
+}
+
+/// A value of a service that apps can refer to: its *template*, or that with further keys.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, deny_unknown_fields)]
+pub enum ReferenceSpec {
+    /// The *template* of the value.
+    Template(String),
+    /// The template, with what else it takes.
+    Detailed {
+        /// The *template* of the value. It can include another: `references/<service>.<name>`.
+        /// For services whose references have one of the other keys.
+        value: String,
+        /// Further services that an app with this reference needs. For services that are reached
+        /// through another.
+        #[serde(default)]
+        needs: Vec<ServiceName>,
+        /// A `map` setting. An app can then write `${<service>.<entry>.<name>}` too, and the
+        /// template reads the entry's name as `entry`, which is otherwise empty. For services
+        /// with several databases or the like.
+        #[serde(default)]
+        for_each: Option<String>,
+    },
+}
+
+impl ReferenceSpec {
+    /// Returns the template of its value.
+    #[must_use]
+    pub fn template(&self) -> &str {
+        let (Self::Template(value) | Self::Detailed { value, .. }) = self;
+        value
+    }
+
+    /// Returns the services that it needs besides its own.
+    #[must_use]
+    pub fn needs(&self) -> &[ServiceName] {
+        match self {
+            Self::Template(_) => &[],
+            Self::Detailed { needs, .. } => needs,
+        }
+    }
+
+    /// Returns the `map` setting for whose entries it has a value each.
+    #[must_use]
+    pub fn for_each(&self) -> Option<&str> {
+        match self {
+            Self::Template(_) => None,
+            Self::Detailed { for_each, .. } => for_each.as_deref(),
+        }
     }
 }
 
@@ -731,6 +813,8 @@ pub enum SettingKind {
     /// Entries by name, each with the settings under `fields`. For services that do the
     /// same for several things.
     Map,
+    /// A text file of the operator's machine, of up to 1 MiB. Templates read its content.
+    File,
     /// A folder of the operator's machine, without its hidden files. Templates read the
     /// list of its files. The hosts get it as the read-only folder `<paths.files>/<setting>`, whose
     /// path changes with its content.

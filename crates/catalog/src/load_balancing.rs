@@ -21,6 +21,21 @@ pub struct LoadBalancedEndpoint {
     /// For services that are a part of one web site.
     #[serde(default)]
     pub path: Option<String>,
+    /// The host names that its HTTP requests ask for, with a `path`. It then gets only these, and
+    /// before endpoints without names. The first is the `Host` of its `check`, which is otherwise
+    /// `localhost`.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// The secret setting with a certificate and its key, as PEM. The load balancer then asks for
+    /// HTTPS. For services with a public name.
+    #[serde(default)]
+    pub certificate: Option<String>,
+    /// The name of a port at which an instance answers each connection with `up`, or with `down`
+    /// before it stops. The load balancer then keeps no idle connections to it, and answers a
+    /// request with the header `Sdtd-Backend: SERVICE-ENDPOINT/HOST` with `sdtd: up` or
+    /// `sdtd: down`. For services that finish their requests before they stop.
+    #[serde(default)]
+    pub agent_port: Option<String>,
     /// The protocol.
     #[serde(default)]
     pub mode: LoadBalancerMode,

@@ -224,8 +224,8 @@ impl Catalog {
         }
 
         for (service, folder) in self.iter() {
-            for (name, template) in &folder.descriptor.references {
-                templates.insert(format!("{service}.{name}"), template.as_str());
+            for (name, reference) in &folder.descriptor.references {
+                templates.insert(format!("{service}.{name}"), reference.template());
             }
         }
         templates

@@ -218,6 +218,12 @@ pub struct EndpointValues {
     pub listen_port: u16,
     /// The beginning of the paths of its requests; null if it has the port to itself.
     pub path: Option<String>,
+    /// The host names that its requests ask for; empty for any.
+    pub hosts: Vec<String>,
+    /// The setting of its service that has its own certificate; null if it has none.
+    pub certificate: Option<String>,
+    /// The name of the port at which its instances say `up` or `down`; null if they have none.
+    pub agent_port: Option<String>,
     /// The protocol.
     pub mode: LoadBalancerMode,
     /// How the load balancer chooses the instance for a client.
@@ -249,6 +255,8 @@ pub struct BackendValues {
     pub port: Option<u16>,
     /// The port to which the endpoint's `check` connects.
     pub check_port: Option<u16>,
+    /// The number of the endpoint's `agent_port`; null without one.
+    pub agent_port: Option<u16>,
 }
 
 /// The template values of any service, under `services.<name>`.

@@ -192,6 +192,7 @@ fn read_inventory(
             ..*context
         },
         secrets_file: security::find_secrets_file(context, &root),
+        excluded_files: reader.excluded_files,
         findings: reader.findings,
     };
     let mut cluster = read_cluster(&mut reader, &root);
@@ -225,7 +226,11 @@ fn substitute_in_sections(
         let references = match section.key.as_str() {
             // It only holds anchors. Their values are checked where an alias uses them.
             "x" => continue,
-            "jobs" | "apps" => ReferencePolicy::Keep,
+            "jobs" => ReferencePolicy::Keep,
+            "apps" => {
+                apps::escape_host_variables(&mut section.node);
+                ReferencePolicy::Keep
+            }
             _ => ReferencePolicy::Refuse,
         };
         variables::substitute_variables(&mut section.node, references, variables, findings);

@@ -28,6 +28,9 @@ pub struct DesiredJob {
     pub engine: ServiceName,
     /// Its file on this machine.
     pub file: PathBuf,
+    /// Its further jars on this machine, in the order of [`JobDefinition::jars`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jar_files: Vec<PathBuf>,
     /// The seconds that it may take from its submission to its first checkpoint.
     pub ready_within: u64,
     /// Its program and settings.
@@ -41,6 +44,9 @@ pub struct JobDefinition {
     pub kind: String,
     /// The SHA-256 of its file.
     pub sha256: String,
+    /// The SHA-256 of each further jar that it needs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jars: Vec<String>,
     /// The main class of a jar; `None` if the jar's manifest names it.
     pub class: Option<String>,
     /// The arguments of the program.

@@ -173,6 +173,12 @@ pub struct LoginPermissions {
     pub groups: BTreeSet<String>,
     /// The transactional IDs that it may use.
     pub transactions: BTreeSet<String>,
+    /// The topics that it may create, configure, empty and delete.
+    #[serde(default)]
+    pub manage: BTreeSet<String>,
+    /// Whether it may see the brokers, all topics and groups, and their settings.
+    #[serde(default)]
+    pub inspect: bool,
 }
 
 /// Where the operator keeps a cluster's secrets.

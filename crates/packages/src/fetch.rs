@@ -94,15 +94,25 @@ impl PackageCache {
                 let lock = JarLockFile::parse(lock)?;
                 self.assemble_jars(&lock, into, &place, progress).await
             }
-            PackageSource::Files { texts, others } => {
+            PackageSource::Files {
+                texts,
+                others,
+                links,
+            } => {
                 let origin = format!("catalog ({} files)", texts.len() + others.len());
-                self.pack_files(texts, others, &place, origin).await
+                self.pack_files(texts, others, links, &place, origin).await
             }
             PackageSource::OwnProgram => {
                 let program = find_own_program(package_request.arch)?;
                 let files = BTreeMap::from([("bin/sdtd".to_owned(), program)]);
-                self.pack_files(&BTreeMap::new(), &files, &place, source.describe())
-                    .await
+                self.pack_files(
+                    &BTreeMap::new(),
+                    &files,
+                    &BTreeMap::new(),
+                    &place,
+                    source.describe(),
+                )
+                .await
             }
             PackageSource::Pip(_) | PackageSource::Wheels(_) | PackageSource::Go(_)
                 if !self.may_use_network() =>
@@ -278,12 +288,13 @@ impl PackageCache {
         store_built_package(work, place, origin).await
     }
 
-    /// Packs texts and local files as the cache file `place`. Those in `bin/` are executable, and
+    /// Packs texts, local files and links as the cache file `place`. Those in `bin/` are executable, and
     /// so are local files that are executable here.
     async fn pack_files(
         &self,
         texts: &BTreeMap<String, String>,
         others: &BTreeMap<String, PathBuf>,
+        links: &BTreeMap<String, PathBuf>,
         place: &Path,
         origin: String,
     ) -> Result<PackageArchive, PackageError> {
@@ -295,6 +306,9 @@ impl PackageCache {
         }
         for (path, from) in others {
             put_file(&root, path, |file| fs::copy(from, file).map(drop))?;
+        }
+        for (path, target) in links {
+            put_file(&root, path, |file| std::os::unix::fs::symlink(target, file))?;
         }
         store_tree(work, place, origin).await
     }

@@ -429,14 +429,18 @@ impl PackageCache {
                 format!("{into} {}", JarLockFile::parse(lock)?.canonical_text()),
                 "tar",
             ),
-            PackageSource::Files { texts, others } => {
+            PackageSource::Files {
+                texts,
+                others,
+                links,
+            } => {
                 let mut states = Vec::new();
                 for (name, file) in others {
                     let state =
                         cached_checksum::length_and_mtime(file).map_err(PackageError::io(file))?;
                     states.push((name, state));
                 }
-                (format!("{texts:?} {states:?}"), "tar")
+                (format!("{texts:?} {states:?} {links:?}"), "tar")
             }
             PackageSource::OwnProgram => {
                 let program = find_own_program(package_request.arch)?;

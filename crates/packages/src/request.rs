@@ -1,6 +1,6 @@
 //! The request for a package, and the sources that may have it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use schemars::JsonSchema;
@@ -130,6 +130,9 @@ pub enum PackageSource {
         /// Files of this machine, by path: what is no text.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         others: BTreeMap<String, PathBuf>,
+        /// The targets of symbolic links, by path.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        links: BTreeMap<String, PathBuf>,
     },
     /// The running program as `bin/sdtd`, for the operator's own architecture.
     OwnProgram,
@@ -171,6 +174,9 @@ pub struct WheelSet {
     pub python_version: String,
     /// The folder of the package, such as `lib`.
     pub into: String,
+    /// Folders of this machine with wheels that no index has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub local_folders: BTreeSet<PathBuf>,
 }
 
 /// A program that is written in Go: its import path with the version, and its build tags.

@@ -5,11 +5,14 @@
 launcher.py run      runs it: all the time, while it holds a lock, on a schedule, or once
 launcher.py state    prints the instance's state
 launcher.py ready    fails unless the instance has started, and its port or health path answers
+launcher.py serves   also fails while a load balancer of its route sends it no requests
 launcher.py healthy  also fails if the last scheduled run failed
 
 The states are `starting`, `running`, `standby` (another instance has the lock), `waiting` (for the next scheduled run),
 `failed` (the last scheduled run) and `done` (a one-time job). If a server or worker ends, the launcher ends with an error,
 and the service manager starts it again.
+
+After a rollback the JSON files can be those of an earlier sdtd, so keys that came later are optional.
 """
 
 import ctypes
@@ -18,10 +21,14 @@ import hashlib
 import http.client
 import json
 import os
+import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
+import sysconfig
+import threading
 import time
 
 CONFIG = os.path.dirname(os.path.abspath(__file__))
@@ -34,6 +41,12 @@ SESSION_TIMEOUT = 15
 # session timeout at the latest, so the command is gone before another instance gets the lock.
 LOCK_GRACE = 4
 PAUSE = 0.25
+# Seconds in which each load balancer hears that an instance stops. They ask its agent twice a second.
+AGENT_DELAY = 1.5
+# Seconds that a load balancer has for its verdict. One that is off must not slow down `sdtd status`.
+VERDICT_TIMEOUT = 1
+# The exit code of a shell that does not find a program.
+NOT_FOUND = 127
 
 
 def read_json(name):
@@ -113,6 +126,47 @@ class InstanceLock:
         self.client.stop()
 
 
+class RouteAgent:
+    """Tells the load balancers whether to send requests to this instance (`agent-check` of HAProxy)."""
+
+    def __init__(self, instance):
+        self.instance = instance
+        self.answer = b"up\n"
+        self.listener = socket.create_server((instance["bind"], instance["agent_port"]))
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def serve(self):
+        """Answers each connection with the state."""
+        while True:
+            try:
+                with self.listener.accept()[0] as connection:
+                    connection.sendall(self.answer)
+            except OSError:
+                time.sleep(0.05)  # the load balancer asks again
+
+    def drain(self, process, within):
+        """Keeps new requests away, and waits up to `within` seconds until the command has answered the others."""
+        self.answer = b"down\n"
+        time.sleep(AGENT_DELAY)
+        until = time.monotonic() + within
+        while process.poll() is None and self.has_open_requests():
+            if time.monotonic() > until:
+                log("WARNING", "connections are still open after `stop_within`, and are cut off")
+                return
+            time.sleep(0.1)
+
+    def has_open_requests(self):
+        """Whether the app's port has an established connection, by the tables of proc_net(5)."""
+        address = socket.inet_aton(socket.gethostbyname(self.instance["bind"]))
+        # Local hosts share these tables, and differ by their addresses.
+        own = ("%08X" % int.from_bytes(address, sys.byteorder) if any(address) else "") + ":%04X" % self.instance["port"]
+        for table in filter(os.path.exists, ("/proc/self/net/tcp", "/proc/self/net/tcp6")):
+            with open(table, encoding="ascii") as file:
+                if any(row[1].endswith(own) and row[3] == "01" for row in map(str.split, file)):
+                    return True
+        return False
+
+
 class Launcher:
     """Runs the command of one instance, and keeps its state in a file."""
 
@@ -122,6 +176,7 @@ class Launcher:
         self.state_file = os.path.join(self.tmp, "launcher-state")
         self.state = None
         self.lock = None
+        self.agent = None
         self.is_static = self.app["command"] is None
 
     def set_state(self, state):
@@ -151,12 +206,45 @@ class Launcher:
         try:
             connection.connect()
             if path:
-                connection.request("GET", path)
-                status = connection.getresponse().status
-                if status != 200:
-                    sys.exit("GET %s answers with status %d" % (path, status))
+                # The same as the load balancer sends.
+                host = ((self.app["route"] or {}).get("hosts") or ["localhost"])[0]
+                connection.request("GET", path, headers={"Host": host})
+                answer = connection.getresponse()
+                if answer.status != 200:
+                    target = answer.getheader("Location")
+                    sys.exit("GET %s with `Host: %s` answers with status %d%s" % (path, host, answer.status, ", to " + target if target else ""))
         except (OSError, http.client.HTTPException) as error:
             sys.exit("port %d does not answer: %s" % (port, error))
+
+    def check_balancers(self):
+        """Exits with an error if a load balancer sends this instance no requests. One that does not answer does not count."""
+        if not self.instance.get("agent_port"):
+            return
+        route = read_json("balancers.json")
+        refusing = []
+
+        def ask(name, address):
+            connection = http.client.HTTPConnection(address, self.app["route"]["port"], timeout=VERDICT_TIMEOUT)
+            try:
+                connection.request("GET", "/", headers={"Sdtd-Backend": route["backend"]})
+                if connection.getresponse().read(64) == b"sdtd: down":
+                    refusing.append(name)
+            except (OSError, http.client.HTTPException):
+                pass  # sdtd checks the load balancers themselves
+
+        threads = [threading.Thread(target=ask, args=balancer, daemon=True) for balancer in route["balancers"].items()]
+        for thread in threads:
+            thread.start()
+        until = time.monotonic() + VERDICT_TIMEOUT
+        for thread in threads:
+            thread.join(max(0, until - time.monotonic()))
+
+        if refusing:
+            place = "%s:%d" % (route["address"], self.instance["port"])
+            sys.exit(
+                "the load balancer on %s sends it no requests: it answers on its own host, but fails the check at %s. Does it listen on $BIND?"
+                % (", ".join(sorted(refusing)), place)
+            )
 
     def replace_references(self, text):
         """Replaces the references to services in a text by their values."""
@@ -167,22 +255,55 @@ class Launcher:
     def environment(self):
         """Returns the variables of the command: those of sdtd, then the app's own, then its secrets."""
         instance = self.instance
-        variables = dict(os.environ, APP_NAME=instance["app"], APP_HOST=instance["host"], BIND=instance["bind"])
-        variables.update(APP_DATA=os.path.join(instance["data"], "files"), TMPDIR=self.tmp)
-        variables.update(HOME=variables["APP_DATA"], PYTHONUNBUFFERED="1")
-        # The code is read-only, so Python keeps its compiled files here.
-        variables["PYTHONPYCACHEPREFIX"] = os.path.join(self.tmp, "compiled")
-        # The wheels fit the system's Python, not another one that an operator's PATH may have first.
-        folders = ["/usr/bin", variables.get("PATH", os.defpath)]
-        if instance["packages"]:
-            variables["PYTHONPATH"] = instance["packages"]
-            folders.insert(0, os.path.join(instance["packages"], "bin"))
-        variables["PATH"] = ":".join(folders)
+        own = dict(APP_NAME=instance["app"], APP_HOST=instance["host"], BIND=instance["bind"])
+        own.update(APP_DATA=os.path.join(instance["data"], "files"), TMPDIR=self.tmp)
         if instance["port"]:
-            variables["PORT"] = str(instance["port"])
-        variables.update((name, self.replace_references(value)) for name, value in self.app["env"].items())
+            own["PORT"] = str(instance["port"])
+
+        variables = dict(os.environ, HOME=own["APP_DATA"], **own)
+        self.add_runtimes(variables)
+        if self.app.get("timezone"):
+            variables["TZ"] = self.app["timezone"]
+
+        for name, value in self.app["env"].items():
+            value = re.sub(r"\$\{(\w+)(?::-([^}]*))?\}", lambda found: own.get(found[1], found[2] or found[0]), value)
+            variables[name] = self.replace_references(value)
         variables.update((key.split()[1], value) for key, value in instance["hidden"].items())
         return variables
+
+    def add_runtimes(self, variables):
+        """Adds the variables by which the command finds Python with its packages, Java and Node."""
+        instance = self.instance
+        base = os.path.join(self.tmp, "runtime")
+        shutil.rmtree(base, ignore_errors=True)
+        os.makedirs(os.path.join(base, "bin"))
+        # The wheels fit the system's Python, not another one that an operator's PATH may have first.
+        os.symlink("/usr/bin/python3", os.path.join(base, "bin", "python"))
+        folders = [os.path.join(base, "bin"), "/usr/bin", variables.get("PATH", os.defpath)]
+        # The code is read-only, so Python keeps its compiled files here.
+        variables.update(PYTHONUSERBASE=base, PYTHONUNBUFFERED="1", PYTHONPYCACHEPREFIX=os.path.join(self.tmp, "compiled"))
+        if instance["packages"]:
+            # Unlike PYTHONPATH, this reads the packages' own .pth files, and leaves that variable to the app.
+            site = sysconfig.get_path("purelib", "posix_user", {"userbase": base})
+            os.makedirs(site)
+            with open(os.path.join(site, "requirements.pth"), "w", encoding="utf-8") as file:
+                file.write("import site; site.addsitedir(%r)\n" % instance["packages"])
+            folders.insert(0, os.path.join(instance["packages"], "bin"))
+
+        if instance.get("java_home"):
+            variables["JAVA_HOME"] = instance["java_home"]
+            # Java ignores TMPDIR, and /tmp can't be written.
+            variables["JAVA_TOOL_OPTIONS"] = "-Djava.io.tmpdir=" + self.tmp
+            folders.insert(0, os.path.join(instance["java_home"], "bin"))
+
+        # npm would write its logs to $HOME, where they would count as the app's data.
+        variables.update(npm_config_cache=os.path.join(self.tmp, "npm"), npm_config_update_notifier="false")
+        if instance.get("authority"):
+            # Node's drivers check a server's certificate even with `sslmode=require`.
+            variables["NODE_EXTRA_CA_CERTS"] = os.path.join(base, "authority.pem")
+            with open(variables["NODE_EXTRA_CA_CERTS"], "w", encoding="ascii") as file:
+                file.write(instance["authority"])
+        variables["PATH"] = ":".join(folders)
 
     def command_line(self):
         """Returns the program and its arguments: a shell with the app's command, or the web server of a static site."""
@@ -213,6 +334,8 @@ class Launcher:
             stop_within = 0
             raise
         finally:
+            if self.agent and stop_within and process.poll() is None:
+                self.agent.drain(process, stop_within)
             # nginx finishes its requests on SIGQUIT, and cuts them off on SIGTERM.
             stop_process_group(process, signal.SIGQUIT if self.is_static else signal.SIGTERM, stop_within)
 
@@ -224,14 +347,11 @@ class Launcher:
 
     def run_on_schedule(self):
         """Runs the command at each time of the schedule. Times that pass while it runs are skipped."""
-        from croniter import croniter  # only scheduled apps have it
-
         code = 0
         while True:
-            now = datetime.datetime.now(datetime.timezone.utc)
-            due = croniter(self.app["schedule"], now).get_next(datetime.datetime)
+            due = next_run(self.app["schedule"], self.app.get("timezone"), time.time())
             self.set_state("failed" if code else "waiting")
-            log("INFO", "the next run is at " + due.strftime("%Y-%m-%d %H:%M UTC"))
+            log("INFO", "the next run is at " + due.strftime("%Y-%m-%d %H:%M %Z"))
             while time.time() < due.timestamp():
                 self.pause()
             code = self.run_command("running")
@@ -245,7 +365,7 @@ class Launcher:
             code = self.run_command("starting")
             if code:
                 # Without an error, or the service manager would repeat a job that fails halfway for ever.
-                log("ERROR", "the command ended with exit code %d; the next deploy runs it again" % code)
+                print(describe_end(code) + "; the next deploy runs it again", flush=True)
                 sys.exit(0)
             open(marker, "w", encoding="utf-8").close()
         self.set_state("done")
@@ -277,12 +397,37 @@ class Launcher:
                 self.run_once()
             else:
                 self.set_state("starting")
-                sys.exit("ERROR launcher: the command ended with exit code %d" % self.run_command("running"))
+                if self.instance.get("agent_port"):
+                    self.agent = RouteAgent(self.instance)
+                sys.exit(describe_end(self.run_command("running")))
         except LockLost:
             sys.exit("WARNING launcher: the command was killed, since ZooKeeper may give the lock to another instance")
         finally:
             if self.lock:
                 self.lock.release()
+
+
+def next_run(schedule, timezone, now):
+    """Returns the first time of a schedule after the timestamp `now`, in a time zone or else in UTC.
+
+    A time that the clocks skip in spring comes an hour later, and one that they repeat in autumn counts once.
+    """
+    from croniter import croniter  # only scheduled apps have it
+    from zoneinfo import ZoneInfo
+
+    zone = ZoneInfo(timezone) if timezone else datetime.timezone.utc
+    # croniter gets no zone: its versions differ in how they handle those days. It begins early, for a skipped time.
+    times = croniter(schedule, datetime.datetime.fromtimestamp(now, zone).replace(tzinfo=None) - datetime.timedelta(hours=1))
+    while True:
+        due = times.get_next(datetime.datetime).replace(tzinfo=zone)
+        if due.timestamp() > now:
+            return due
+
+
+def describe_end(code):
+    """Returns the log's line for the end of the command. It has no level, so that sdtd shows the output before it too."""
+    hint = ": a program was not found. Java and Node need `needs: [java]` or `needs: [node]`" if code == NOT_FOUND else ""
+    return "launcher: the command ended with exit code %d%s" % (code, hint)
 
 
 def exit_on_signal(*_):
@@ -311,8 +456,8 @@ def stop_process_group(process, stop_signal, within):
 
 
 def main():
-    if len(sys.argv) != 2 or sys.argv[1] not in ("run", "state", "ready", "healthy"):
-        sys.exit("usage: launcher.py run | state | ready | healthy")
+    if len(sys.argv) != 2 or sys.argv[1] not in ("run", "state", "ready", "serves", "healthy"):
+        sys.exit("usage: launcher.py run | state | ready | serves | healthy")
     launcher = Launcher()
     if sys.argv[1] == "run":
         launcher.run()
@@ -325,6 +470,8 @@ def main():
         sys.exit("its last scheduled run failed")
     else:
         launcher.check_port()
+        if sys.argv[1] != "ready":
+            launcher.check_balancers()
 
 
 if __name__ == "__main__":

@@ -3,8 +3,11 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.*;
 import java.net.HttpURLConnection;
+import java.nio.file.Files;
+import java.nio.file.StandardOpenOption;
 import java.time.Instant;
 import java.util.*;
+import java.util.zip.*;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
 
@@ -201,7 +204,27 @@ public final class FlinkAgent extends JobAgent {
 
     /** Opens the user's jar, or builds one around the user's SQL. */
     private InputStream openJar(Run run) throws IOException {
-        return run.kind.equals("sql") ? buildSqlJar(run.readScript()) : storage.hdfs.open(run.file);
+        var jar = run.kind.equals("sql") ? buildSqlJar(run.readScript()) : storage.hdfs.open(run.file);
+        return run.jars.isEmpty() ? jar : addLibraries(jar, run);
+    }
+
+    /** Returns a copy of a jar with the run's further jars in its folder `lib`, where Flink looks for them. */
+    private InputStream addLibraries(InputStream jar, Run run) throws IOException {
+        var copy = Files.createTempFile("job", ".jar");
+        try (var from = new ZipInputStream(new BufferedInputStream(jar)); var to = new ZipOutputStream(new BufferedOutputStream(Files.newOutputStream(copy)))) {
+            for (var entry = from.getNextEntry(); entry != null; entry = from.getNextEntry()) {
+                to.putNextEntry(new ZipEntry(entry.getName()));
+                from.transferTo(to);
+            }
+            to.setLevel(Deflater.NO_COMPRESSION);
+            for (var library : new LinkedHashSet<>(run.jars)) {
+                to.putNextEntry(new ZipEntry("lib/" + library.getName()));
+                try (var bytes = storage.hdfs.open(library)) {
+                    bytes.transferTo(to);
+                }
+            }
+        }
+        return Files.newInputStream(copy, StandardOpenOption.DELETE_ON_CLOSE);
     }
 
     /** Returns a jar whose class FlinkSqlJob runs this script. */

@@ -31,6 +31,10 @@ SETTINGS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "patroni")
 MANAGED_USER = "managed by sdtd"
 # The number of the advisory lock under which one server at a time creates databases: "sdtd" in ASCII.
 CREATION_LOCK = 0x73647464
+# The name of a new database until it is complete.
+DRAFT_DATABASE = "sdtd.draft"
+# The exit code of psql after an error in its script.
+SCRIPT_FAILED = 3
 
 
 def read_settings(name):
@@ -208,13 +212,13 @@ def ask_patroni(server, method, path, content=""):
         return 0, str(error)
 
 
-def connect(server, role, database="postgres"):
-    """Returns a cursor of the superuser on a server with this role, such as `primary`."""
+def connect(server, role, database="postgres", host=None):
+    """Returns a cursor of the superuser on a server with this role, such as `primary`. Only `host` is asked, if given."""
     import psycopg2  # it comes with Patroni
 
     login = server["postgresql"]["authentication"]["superuser"]
     connection = psycopg2.connect(
-        host=",".join([os.environ["SDTD_ADDRESS"], *os.environ.get("SDTD_PEERS", "").split()]),
+        host=host or ",".join([os.environ["SDTD_ADDRESS"], *os.environ.get("SDTD_PEERS", "").split()]),
         port=os.environ["SDTD_PORT_SQL"],
         dbname=database,
         user=login["username"],
@@ -246,6 +250,10 @@ def create_databases(server):
         sys.exit("the databases could not be created: " + " ".join(str(error).split()))
     try:
         primary.execute("select pg_advisory_lock(%s)", (CREATION_LOCK,))
+        # A rollback can bring back a file from before this key.
+        for name, database in wanted.get("databases", {}).items():
+            create_user(primary, database["owner"], database["password"])
+            set_up_database(server, primary, name, database)
         for name, password in wanted["passwords"].items():
             create_user(primary, name, password)
             primary.execute("select 1 from pg_database where datname = %s", (name,))
@@ -256,6 +264,74 @@ def create_databases(server):
             allow_reading(connect(server, "primary", wanted["application"]), wanted["application"], reader)
     except psycopg2.Error as error:
         sys.exit("the databases could not be created: " + " ".join(str(error).split()))
+
+
+def set_up_database(server, primary, name, wanted):
+    """Gives a database of `databases:` its extensions, and creates it first if it is missing.
+
+    A new one gets its name last, so that a failed or interrupted first SQL file leaves nothing behind that looks complete.
+    """
+    primary.execute("select pg_get_userbyid(datdba) from pg_database where datname = %s", (name,))
+    if primary.rowcount:
+        (owner,) = primary.fetchone()
+        if owner != wanted["owner"]:
+            give_up(name, "it belongs to `{0}`, and sdtd does not hand tables over: write `owner: {0}`".format(owner))
+        create_extensions(server, primary, name, name, wanted["extensions"])
+        return
+
+    drop_draft = with_names("drop database if exists {0} with (force)", DRAFT_DATABASE)
+    primary.execute(drop_draft)
+    try:
+        primary.execute(with_names("create database {0} owner {1}", DRAFT_DATABASE, wanted["owner"]))
+        primary.execute(with_names("revoke all on database {0} from public", DRAFT_DATABASE))
+        create_extensions(server, primary, DRAFT_DATABASE, name, wanted["extensions"])
+        if wanted["secret_init"]:
+            run_first_file(server, primary, name, wanted)
+        primary.execute(with_names("alter database {0} rename to {1}", DRAFT_DATABASE, name))
+    finally:
+        primary.execute(drop_draft)
+
+
+def create_extensions(server, primary, database, name, extensions):
+    """Creates extensions as the superuser, which most of them need. `name` is the database's name for people."""
+    import psycopg2  # it comes with Patroni
+
+    if not extensions:
+        return
+    # A standby may not have a new database yet, and libpq would not go on to the next server.
+    cursor = connect(server, "primary", database, primary.connection.info.host)
+    try:
+        for extension in extensions:
+            cursor.execute("select 1 from pg_available_extensions where name = %s", (extension,))
+            if not cursor.rowcount:
+                give_up(name, "the servers have no extension `%s`: correct it, or install its package on each" % extension)
+            cursor.execute(with_names("create extension if not exists {0} cascade", extension))
+    except (psycopg2.ProgrammingError, psycopg2.NotSupportedError, psycopg2.InternalError) as error:
+        give_up(name, "extension `%s`: %s" % (extension, error.diag.message_primary))
+    finally:
+        cursor.connection.close()
+
+
+def run_first_file(server, primary, name, wanted):
+    """Runs a database's `init` in the draft, as its owner. psql also understands what pg_dump writes."""
+    place = primary.connection.info
+    psql = [os.path.join(server["postgresql"]["bin_dir"], "psql"), "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", "--file=-"]
+    variables = dict(os.environ, PGHOST=place.host, PGPORT=str(place.port), PGDATABASE=DRAFT_DATABASE, PGCLIENTENCODING="UTF8")
+    variables.update(PGUSER=wanted["owner"], PGPASSWORD=wanted["password"], PGSSLCERT=os.path.join(SETTINGS, "no-certificate"))
+    result = subprocess.run(psql, input=wanted["secret_init"].encode(), env=variables, capture_output=True, check=False)
+
+    errors = result.stderr.decode(errors="replace")
+    found = re.search(r"psql:<stdin>:(\d+): (?:ERROR|error): +(.*)", errors)
+    if result.returncode == SCRIPT_FAILED and found:
+        give_up(name, "it was not created, since line %s of its `init` failed: %s" % found.groups())
+    if result.returncode:
+        sys.exit("database `%s`: its `init` could not be run: %s" % (name, " ".join(errors.split())))
+
+
+def give_up(database, cause):
+    """Exits with the code that tells sdtd not to ask again."""
+    print("database `%s`: %s" % (database, cause), file=sys.stderr)
+    sys.exit(2)
 
 
 def create_user(primary, name, password):

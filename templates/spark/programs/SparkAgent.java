@@ -100,6 +100,9 @@ public final class SparkAgent extends JobAgent {
             config.put("spark.sdtd.class", findMainClass(run));
             config.merge("spark.jars", storage.hdfs.makeQualified(run.file).toString(), (given, added) -> given + "," + added);
         }
+        for (var jar : run.jars) {
+            config.merge("spark.jars", storage.hdfs.makeQualified(jar).toString(), (given, added) -> given + "," + added);
+        }
         return config;
     }
 

@@ -1,8 +1,9 @@
 //! A Flink SQL job writes each record exactly once.
 
-use crate::support::cli::Cli;
+use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
+use crate::support::lab::inventory::Inventory;
 
 use super::{JobCluster, SMALL_BASE, assert_page, build_jar, kill_unit, wait_until};
 
@@ -84,6 +85,42 @@ pub fn a_job_writes_exactly_once_through_faults(lab: &mut Lab) {
     });
     assert_eq!(cluster.numbers.finish_and_count_duplicates(), 0);
     cluster.remove_job_and_destroy(lab, "/savepoint-");
+}
+
+/// The JDBC connector and its driver are fetched as `docs/jobs.md` shows it.
+pub fn a_job_writes_to_postgresql_with_its_own_jars(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let documented = include_str!("../../../docs/jobs.md").split("```sh\n");
+    let fetch = documented.filter_map(|block| block.split("```").next());
+    let fetch = String::from_iter(fetch.filter(|block| block.contains("dependency:copy")));
+    run_with_timeout(&mut cli.shell(&fetch), 600).assert_success();
+
+    cli.write("table.sql", "create table numbers (n int primary key);");
+    cli.write(
+        "fill.sql",
+        "CREATE TABLE source (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence',
+           'fields.n.start' = '1', 'fields.n.end' = '100');
+         CREATE TABLE numbers (n INT) WITH ('connector' = 'jdbc',
+           'url' = 'jdbc:postgresql://10.77.0.2:5432/shop', 'table-name' = 'numbers',
+           'username' = 'shop', 'password' = 'a-password-of-the-test');
+         INSERT INTO numbers SELECT n FROM source;",
+    );
+    let services = "services:
+  zookeeper: { servers: [pi3] }
+  hdfs: { namenodes: [pi3], datanodes: [pi3], heap: 256M }
+  flink: { jobmanagers: [pi1], taskmanagers: [pi4], heap: 256M }
+  postgresql: { servers: [pi2], databases: { shop: { password: a-password-of-the-test, init: table.sql } } }
+jobs:
+  fill: { file: fill.sql, jars: jars }
+";
+    let text = Inventory::new().with_services(services);
+    let inventory = cli.write_inventory(&text.replace("memory: 1G", "memory: 6G"));
+    run_with_timeout(&mut cli.sdtd(&["deploy", "--yes"]), 1500).assert_success();
+    cli.assert_up_to_date(&inventory);
+
+    let sum = "PGPASSWORD=a-password-of-the-test psql -h 127.0.0.1 -U shop -Atc 'select sum(n) from numbers'";
+    wait_until("the table is full", || lab.on("pi2", sum).trim() == "5050");
 }
 
 /// Flink is upgraded, restarted and scaled, a host is replaced, and a failed job is started again.

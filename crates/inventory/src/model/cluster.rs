@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
-use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition};
-use sdtd_model::id::{ClusterName, HostName, JobName, RoleName, ServiceName};
+use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition, secret_setting_name};
+use sdtd_model::id::{ClusterName, HostName, JobName, LoginName, RoleName, ServiceName};
 use sdtd_model::{DesiredJob, DesiredTopic, OutsideAddress};
 
 use super::firewall::Firewall;
@@ -91,6 +91,20 @@ pub struct Host {
 }
 
 impl Cluster {
+    /// Sets the apps' secrets that are the password of a login, from the passwords by login.
+    pub fn give_passwords_to_apps(&mut self, passwords: &BTreeMap<LoginName, String>) {
+        for (name, app) in &self.apps {
+            for (variable, login) in &app.logins {
+                if let (Some(service), Some(password)) =
+                    (self.services.get_mut(name), passwords.get(login))
+                {
+                    let setting = secret_setting_name(variable);
+                    service.settings.insert(setting, password.as_str().into());
+                }
+            }
+        }
+    }
+
     /// Returns the hosts that the inventory lists, in its order.
     pub fn listed_hosts(&self) -> impl Iterator<Item = (&HostName, &Host)> {
         self.hosts.iter().filter(|(_, host)| !host.leaving)
@@ -204,6 +218,9 @@ pub struct Service {
     /// Additional process options for single roles.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub process_by_role: BTreeMap<RoleName, ProcessOptions>,
+    /// The files and folders below its `folder` settings that hosts don't get, for the plan.
+    #[serde(skip)]
+    pub left_out_files: Vec<String>,
 }
 
 /// What the inventory says about the version of a service.

@@ -59,4 +59,6 @@ pub enum FileSource {
     Inventory(String),
     /// A file on the operator's machine.
     Path(PathBuf),
+    /// A symbolic link with this relative target, which is another of the files.
+    Link(PathBuf),
 }

@@ -10,19 +10,27 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use sdtd_catalog::Catalog;
-use sdtd_catalog::app_definition::{AppDefinition, AppRoute, AppRunMode, secret_setting_name};
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::id::ServiceName;
+use jiff::tz::TimeZone;
 
+use sdtd_catalog::Catalog;
+use sdtd_catalog::app_definition::{
+    AppDefinition, AppRoute, AppRunMode, CERTIFICATE_SETTING, secret_setting_name,
+};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::{LoginName, ServiceName};
+
+use super::app_route::{has_only, read_route, read_url_path};
+use super::folder_setting::exclusions;
 use super::process_options::check_variable_name;
 use super::reader::{InventoryReader, describe_value};
+use super::schedule::parse_schedule;
 use super::setting_values::read_texts;
+use super::users::read_logins;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::model::cluster::Cluster;
 use crate::model::process::{ExtraFile, FileSource};
-use crate::schema::keys::{APP, AppKey, ROUTE, RUNS, RouteKey, SECRET_FILE, TOP};
+use crate::schema::keys::{APP, AppKey, RUNS, SECRET_FILE, SECRET_LOGIN, TOP};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue, parse_yaml};
 
 /// The most characters of an app's name. Its user has 32 at most, with `app-` and the cluster's
@@ -32,12 +40,15 @@ const LONGEST_NAME: usize = 28;
 const LONGEST_STOP: u64 = 3600;
 /// The fewest characters of a secret. A shorter one could not be masked in output.
 const SHORTEST_SECRET: usize = 8;
+/// The variables that the launcher gives each app.
+const LAUNCHER_VARIABLES: [&str; 6] =
+    ["APP_DATA", "APP_HOST", "APP_NAME", "BIND", "PORT", "TMPDIR"];
 
 /// The apps of an inventory, between their reading and their place in the cluster.
 #[derive(Default)]
 pub(crate) struct InventoryApps {
     definitions: BTreeMap<ServiceName, AppDefinition>,
-    /// The values of the secret variables that the inventory gives, by app and variable.
+    /// The secret values that the inventory gives, by app and setting.
     secrets: BTreeMap<ServiceName, BTreeMap<String, String>>,
     /// The canonical paths of the files that secrets were read from.
     secret_files: Vec<PathBuf>,
@@ -83,9 +94,12 @@ impl InventoryApps {
         // A secret's file may lie in an app's folder, and a static site would publish it.
         if !self.secret_files.is_empty() {
             for app in cluster.services.values_mut().filter(|app| app.is_app()) {
-                app.process
+                let secrets = app
+                    .process
                     .files
-                    .retain(|_, file| !self.is_secret_file(file));
+                    .extract_if(.., |_, file| self.is_secret_file(file));
+                let names = secrets.map(|(name, _)| name.replacen("code/", "", 1));
+                app.left_out_files.extend(names);
             }
         }
 
@@ -93,8 +107,7 @@ impl InventoryApps {
             let Some(service) = cluster.services.get_mut(&name) else {
                 continue;
             };
-            for (variable, value) in secrets {
-                let setting = secret_setting_name(&variable);
+            for (setting, value) in secrets {
                 service.settings.insert(setting, value.into());
             }
         }
@@ -325,11 +338,14 @@ impl AppReader<'_, '_> {
                 self.app.command = Some(self.read_text_with_references(option)?);
             }
             AppKey::Static => _ = self.reader.read_boolean(node, "`static`")?,
+            AppKey::Exclude => self.read_exclusions(node)?,
+            AppKey::Fallback => self.app.fallback = Some(self.read_fallback(node)?),
+            AppKey::Timezone => self.app.timezone = Some(self.read_timezone(node)?),
             AppKey::Python => self.app.requirements = Some(self.read_lock_file(node)?),
             AppKey::Runs => self.app.runs = self.read_run_mode(node)?,
             AppKey::Schedule => self.app.schedule = Some(self.read_schedule(node)?),
             AppKey::Port => self.app.port = Some(self.reader.read_port(node, name)?),
-            AppKey::Health => self.app.health = Some(self.read_url_path(option)?),
+            AppKey::Health => self.app.health = Some(read_url_path(self.reader, option)?),
             AppKey::Route => self.app.route = Some(self.read_route(node)?),
             AppKey::Env | AppKey::Secrets => self.read_variables(option),
             AppKey::Needs => self.read_needs(node)?,
@@ -352,6 +368,14 @@ impl AppReader<'_, '_> {
 
     fn report_missing_or_conflicting_keys(&mut self, instances: usize) {
         let node = &self.entry.node;
+        if !self.is_static() {
+            self.refuse_keys(&["fallback"], "only a site with `static: true` has one");
+        }
+        if node.entry("schedule").is_none() {
+            let reason = "it is that of a `schedule`; `TZ` under `env` sets the command's own";
+            self.refuse_keys(&["timezone"], reason);
+        }
+
         if self.is_static() {
             let keys = ["run", "python", "runs", "schedule", "env", "secrets"];
             self.refuse_keys(&keys, "a static site runs no command");
@@ -417,49 +441,69 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reads the five fields of a crontab: minute, hour, day, month and weekday.
     fn read_schedule(&mut self, node: &YamlNode) -> Option<String> {
-        const RANGES: [(u32, u32); 5] = [(0, 59), (0, 23), (1, 31), (1, 12), (0, 7)];
-        let text = self.reader.read_text(node, "`schedule`")?;
-        let fields: Vec<&str> = text.split_whitespace().collect();
-        let mut with_ranges = fields.iter().zip(RANGES);
-        if fields.len() == RANGES.len()
-            && with_ranges.all(|(field, (least, most))| is_crontab_field(field, least, most))
-        {
-            return Some(fields.join(" "));
-        }
-
-        let cause = format!("{} is not a schedule", describe_value(node));
-        let help = "write minute, hour, day, month and weekday as numbers: `\"30 2 * * *\"` is each night at 02:30 UTC, `\"*/10 * * * *\"` every ten minutes";
+        let reason = match parse_schedule(self.reader.read_text(node, "`schedule`")?) {
+            Ok(fields) => return Some(fields),
+            Err(reason) => reason,
+        };
+        let cause = format!("{} is not a schedule: {reason}", describe_value(node));
+        let help = "write minute, hour, day, month and weekday: `\"30 2 * * MON-FRI\"` is at 02:30 on weekdays, `\"*/10 * * * *\"` every ten minutes; or `\"@daily\"`";
         self.refuse_value(node, cause, help)
     }
 
-    fn read_url_path(&mut self, entry: &MapEntry) -> Option<String> {
-        let text = self
-            .reader
-            .read_text(&entry.node, &quote_for_message(&entry.key))?;
-        let is_usual = text
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/-._~".contains(c));
-        if text.starts_with('/') && is_usual {
-            return Some(text.to_owned());
+    fn read_timezone(&mut self, node: &YamlNode) -> Option<String> {
+        let name = self.reader.read_nonempty_text(node, "`timezone`")?;
+        let zones = jiff::tz::db();
+        // Without a database here, the host finds out.
+        if zones.is_definitively_empty() {
+            return Some(name.to_owned());
         }
-        let cause = format!("{} is not a valid path", describe_value(&entry.node));
-        let help = "begin with `/`, and use only letters, digits, `/`, `-`, `.`, `_` and `~`";
-        self.refuse_value(&entry.node, cause, help)
+        if let Some(spelled) = zones.get(name).ok().as_ref().and_then(TimeZone::iana_name) {
+            return Some(spelled.to_owned());
+        }
+
+        let known = Vec::from_iter(zones.available().map(|zone| zone.to_string()));
+        let help = did_you_mean(name, known.iter().map(String::as_str))
+            .unwrap_or_else(|| "write a name such as `Europe/Paris`".to_owned());
+        let cause = format!("there is no time zone {}", describe_value(node));
+        self.refuse_value(node, cause, &help)
     }
 
     fn read_route(&mut self, node: &YamlNode) -> Option<AppRoute> {
-        let mut port = 80;
-        let mut path = String::new();
-        for (key, entry) in self.reader.known_fields(node, "`route`", ROUTE) {
-            match key {
-                RouteKey::Port => port = self.reader.read_port(&entry.node, "port")?,
-                RouteKey::Path => path = self.read_url_path(entry)?,
-            }
+        let (route, certificate) = read_route(self.reader, node)?;
+        if let Some(certificate) = certificate {
+            self.secret_files.extend(certificate.files);
+            self.secrets
+                .insert(CERTIFICATE_SETTING.to_owned(), certificate.pem);
         }
-        let path = format!("/{}", path.trim_matches('/'));
-        Some(AppRoute { port, path })
+        Some(route)
+    }
+
+    fn read_exclusions(&mut self, node: &YamlNode) -> Option<()> {
+        let patterns = read_texts(self.reader, node, "`exclude`")?;
+        if let Err(error) = exclusions(&patterns) {
+            let help = "write patterns as in a .gitignore: `exclude: [tests, \"*.log\"]`";
+            return self.refuse_value(node, error.to_string(), help);
+        }
+        let app = self.entry.key.clone();
+        self.reader.excluded_files.insert(app, patterns);
+        Some(())
+    }
+
+    fn read_fallback(&mut self, node: &YamlNode) -> Option<String> {
+        let name = self.reader.read_nonempty_text(node, "`fallback`")?;
+        let name = name.trim_start_matches("./").trim_start_matches('/');
+        let from = self.entry.node.find_path(&["from"])?;
+        let path = self.reader.read_path(from, "the folder")?.join(name);
+        if path.is_file() && has_only(name, "/-._") && !name.contains("..") {
+            return Some(name.to_owned());
+        }
+        let cause = format!("the site has no file {}", describe_value(node));
+        self.refuse_value(
+            node,
+            cause,
+            "name a file inside `from`: `fallback: index.html`",
+        )
     }
 
     fn read_needs(&mut self, node: &YamlNode) -> Option<()> {
@@ -496,15 +540,19 @@ impl AppReader<'_, '_> {
         let from = self.entry.node.find_path(&["from"])?;
         // An invalid `from` is reported with the service.
         let folder = scalar_text(from)?.trim_end_matches('/');
-        let path = self.reader.read_path(from, "the folder")?.join(name);
-        let problem = match std::fs::read_to_string(path) {
+        let on_this_machine = self.reader.read_path(from, "the folder")?;
+        let problem = match std::fs::read_to_string(on_this_machine.join(name)) {
             Ok(text) if text.contains("--hash=") => return Some(text),
-            Ok(_) => "is not a lock file: it has no hashes".to_owned(),
+            Ok(_) => "is not a lock file for pip".to_owned(),
             Err(error) => format!("can't be read: {error}"),
         };
 
+        let sources = [name, "requirements.txt", "uv.lock", "pyproject.toml"].into_iter();
+        let mut sources = sources.filter(|file| *file != "requirements.lock");
+        let source = sources.find(|file| on_this_machine.join(file).is_file());
+        let source = source.unwrap_or("requirements.txt");
         let help = format!(
-            "run `sdtd lock-requirements {folder}/requirements.txt`, and write `python: requirements.lock`"
+            "run `sdtd lock-requirements {folder}/{source}`, and write `python: requirements.lock`"
         );
         self.refuse_value(node, format!("`{folder}/{name}` {problem}"), &help)
     }
@@ -531,6 +579,12 @@ impl AppReader<'_, '_> {
                 self.app.secrets.insert(name.clone());
                 return Some(());
             }
+            YamlValue::Map(_) if entry.node.entry("login").is_some() => {
+                let login = self.read_secret_login(&entry.node, &what)?;
+                self.app.logins.insert(name.clone(), login);
+                self.app.secrets.insert(name.clone());
+                return Some(());
+            }
             YamlValue::Map(_) => self.read_secret_file(&entry.node, &what)?,
             _ => match self.reader.read_long_text(&entry.node, &what)? {
                 "" => return Some(()),
@@ -547,8 +601,29 @@ impl AppReader<'_, '_> {
         }
 
         self.app.secrets.insert(name.clone());
-        self.secrets.insert(name.clone(), value);
+        self.secrets.insert(secret_setting_name(name), value);
         Some(())
+    }
+
+    /// Reads `{ login: NAME }`. Its password is known only once a deploy has generated it.
+    fn read_secret_login(&mut self, node: &YamlNode, what: &str) -> Option<LoginName> {
+        self.reader.known_entries(node, what, SECRET_LOGIN);
+        let node = node.find_path(&["login"])?;
+        let name = self.reader.read_nonempty_text(node, "`login`")?;
+
+        // Errors under `users:` are reported when the cluster is read.
+        let logins = read_logins(
+            &mut InventoryReader::new(self.reader.context, Vec::new()),
+            self.root,
+        );
+        if let Some(login) = logins.into_keys().find(|login| login.as_str() == name) {
+            return Some(login);
+        }
+        let cause = format!(
+            "there is no login {} under `users`",
+            quote_for_message(name)
+        );
+        self.refuse_value(node, cause, "add it there, with what it may read and write")
     }
 
     /// Reads `{ file: PATH }`, and notes the path, so that the file is not sent to hosts as code.
@@ -575,26 +650,87 @@ impl AppReader<'_, '_> {
     fn read_text_with_references(&mut self, entry: &MapEntry) -> Option<String> {
         let what = quote_for_message(&entry.key);
         let text = self.reader.read_long_text(&entry.node, &what)?;
-        let templates = self.reader.context.catalog.reference_templates();
         for reference in references_in(text) {
             if is_escaped_reference(&entry.node, reference) {
                 continue;
             }
-            if !templates.contains_key(reference) {
-                let known: Vec<&str> = templates.keys().map(String::as_str).collect();
+            let known = self.known_references();
+            let Some(needs) = known.get(reference) else {
+                let known: Vec<&str> = known.keys().map(String::as_str).collect();
                 let cause = format!("there is no reference {}", quote_for_message(reference));
                 self.report_unknown_name(entry.node.span, cause, reference, &known);
                 continue;
-            }
-
+            };
             self.app.references.insert(reference.to_owned());
-            let service = reference
-                .split('.')
-                .next()
-                .filter(|name| *name != "cluster");
-            self.app.needs.extend(service.map(str::to_owned));
+            self.app.needs.extend(needs.iter().cloned());
         }
         Some(text.to_owned())
+    }
+
+    /// Lists all references of this inventory, each with the services that it needs.
+    fn known_references(&self) -> BTreeMap<String, Vec<String>> {
+        let catalog = self.reader.context.catalog;
+        let names = catalog.reference_templates().into_keys();
+        let mut known = BTreeMap::from_iter(names.map(|name| (name, Vec::new())));
+
+        for (service, folder) in catalog.iter() {
+            for (name, reference) in &folder.descriptor.references {
+                let needs = reference.needs().iter().chain([service]);
+                let needs = Vec::from_iter(needs.map(ToString::to_string));
+                let map = reference
+                    .for_each()
+                    .and_then(|map| self.root.find_path(&["services", service.as_str(), map]));
+                for entry in map.into_iter().flat_map(YamlNode::entries) {
+                    known.insert(format!("{service}.{}.{name}", entry.key), needs.clone());
+                }
+                known.insert(format!("{service}.{name}"), needs);
+            }
+        }
+        known
+    }
+}
+
+/// Escapes the variables in the apps' `run` and `env` that are set on the hosts, such as `${PORT}`,
+/// so that those of this machine don't replace them.
+pub(crate) fn escape_host_variables(apps: &mut YamlNode) {
+    for app in entries_mut(apps) {
+        let own = ["env", "secrets"].map(|key| app.node.find_path(&[key]));
+        let own = own.into_iter().flatten().flat_map(YamlNode::entries);
+        let launchers = LAUNCHER_VARIABLES.map(str::to_owned);
+        let mut in_command = Vec::from_iter(own.map(|variable| variable.key.clone()));
+        in_command.extend(launchers.clone());
+
+        for option in entries_mut(&mut app.node) {
+            match option.key.as_str() {
+                "run" => escape_variables(&mut option.node, &in_command),
+                "env" => {
+                    for variable in entries_mut(&mut option.node) {
+                        escape_variables(&mut variable.node, &launchers);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+fn escape_variables(node: &mut YamlNode, names: &[String]) {
+    let YamlValue::Scalar(scalar) = &mut node.value else {
+        return;
+    };
+    for name in names {
+        for start in [format!("${{{name}}}"), format!("${{{name}:-")] {
+            let unescaped = scalar.text.split("$$");
+            let parts = unescaped.map(|part| part.replace(&start, &format!("${start}")));
+            scalar.text = Vec::from_iter(parts).join("$$");
+        }
+    }
+}
+
+fn entries_mut(node: &mut YamlNode) -> &mut [MapEntry] {
+    match &mut node.value {
+        YamlValue::Map(entries) => entries,
+        _ => &mut [],
     }
 }
 
@@ -615,20 +751,6 @@ fn is_escaped_reference(node: &YamlNode, reference: &str) -> bool {
     let written = scalar.written.as_deref().unwrap_or_default();
     let mut unescaped = written.split("$$").flat_map(references_in);
     written.contains(&format!("$${{{reference}}}")) && !unescaped.any(|name| name == reference)
-}
-
-/// Whether a text is a field of a crontab with numbers in a range: a list of `*`, `N` or `N-M`,
-/// each with any `/STEP`.
-fn is_crontab_field(field: &str, least: u32, most: u32) -> bool {
-    field.split(',').all(|item| {
-        let (values, step) = item.split_once('/').unwrap_or((item, "1"));
-        let (first, last) = values.split_once('-').unwrap_or((values, values));
-        let is_in_range = match (first.parse::<u32>(), last.parse::<u32>()) {
-            (Ok(first), Ok(last)) => least <= first && first <= last && last <= most,
-            _ => values == "*",
-        };
-        is_in_range && step.parse::<u32>().is_ok_and(|step| step > 0)
-    })
 }
 
 fn scalar_text(node: &YamlNode) -> Option<&str> {

@@ -1,14 +1,22 @@
 //! Reads a setting of the type `folder`: hashes the files of a local folder, which the service's
 //! hosts then get.
+//!
+//! 1. Hidden files and what Python generates are left out, unless an app's `exclude:` says
+//!    otherwise. Files with secrets are always left out.
+//! 2. Links are followed, since their targets may lie outside.
+//! 3. Below `node_modules` all is sent as it is. Node finds a tool's modules from the target of its
+//!    link in `.bin`, so a copy would not run.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use sha2::{Digest, Sha256};
 
+use sdtd_catalog::app_definition::APP_VERSION;
 use sdtd_model::digest::{sha256_hex, to_hex};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ClusterName;
@@ -47,25 +55,54 @@ pub(crate) fn read_folder_setting(
         return;
     }
 
-    let mut files = BTreeMap::new();
-    let secrets_file = reader.secrets_file.as_deref();
-    let problem = match collect_files(&folder, "", secrets_file, &mut files) {
-        Ok(()) if files.is_empty() => "has no files".to_owned(),
+    let patterns = reader.excluded_files.get(service.name.as_str());
+    let mut walk = FolderWalk {
+        // The app's reader has reported invalid patterns, and has not kept them.
+        exclusions: exclusions(patterns.map_or(&[], Vec::as_slice))
+            .unwrap_or_else(|_| Gitignore::empty()),
+        secrets_file: reader.secrets_file.as_deref(),
+        files: BTreeMap::new(),
+        left_out: Vec::new(),
+    };
+    let fault = match walk.add_folder(&folder, "") {
+        Err(fault) => fault,
+        Ok(()) if walk.files.is_empty() => FolderFault::Empty,
         Ok(()) => {
-            let names: Vec<String> = files.keys().cloned().collect();
+            let names: Vec<String> = walk.files.keys().cloned().collect();
             service.settings.insert(entry.key.clone(), names.into());
-            for (name, file) in files {
+            for (name, file) in walk.files {
                 let name = format!("{}/{name}", entry.key);
                 service.process.files.insert(name, file);
             }
+            service.left_out_files.extend(walk.left_out);
             return;
         }
-        Err(error) => format!("can't be read: {error}"),
     };
 
+    let (problem, help) = fault.describe(service.version == APP_VERSION);
     let cause = format!("the folder {} {problem}", describe_value(&entry.node));
     let finding = Finding::error(ErrorCode::LocalFileFailed, entry.node.span, cause);
-    reader.add_finding(finding.with_help("a relative path begins at the inventory's folder"));
+    reader.add_finding(finding.with_help(help));
+}
+
+/// Compiles the usual patterns of files that are left out, followed by the user's own.
+pub(super) fn exclusions(own: &[String]) -> Result<Gitignore, ignore::Error> {
+    let mut builder = GitignoreBuilder::new("");
+    let usual = [
+        ".*",
+        "!.well-known",
+        "!**/node_modules/**/.*",
+        "__pycache__",
+    ];
+    for pattern in usual.into_iter().chain(own.iter().map(String::as_str)) {
+        // To git, `./tests` would match nothing.
+        let pattern = match pattern.starts_with("./") || pattern.starts_with("!./") {
+            true => pattern.replacen("./", "/", 1),
+            false => pattern.to_owned(),
+        };
+        builder.add_line(None, &pattern)?;
+    }
+    builder.build()
 }
 
 /// Makes the hashes of the files from folder settings depend on the cluster's prefix.
@@ -82,46 +119,156 @@ pub(crate) fn add_prefix_to_hashes(service: &mut Service, prefix: &ClusterName) 
     }
 }
 
-/// Hashes the files below a folder into `files`, as `<prefix><path>`. Links are followed.
-fn collect_files(
-    folder: &Path,
-    prefix: &str,
-    secrets_file: Option<&Path>,
-    files: &mut BTreeMap<String, ExtraFile>,
-) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if stays_on_this_machine(&path, secrets_file) {
-            continue;
-        }
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let name = format!("{prefix}{name}");
-        if path.is_dir() {
-            collect_files(&path, &format!("{name}/"), secrets_file, files)?;
-            continue;
-        }
-
-        if files.len() == MOST_FILES {
-            let cause = format!("it has more than {MOST_FILES} files");
-            return Err(io::Error::other(cause));
-        }
-        let sha256 =
-            hash_file(&path).map_err(|error| io::Error::other(format!("{name}: {error}")))?;
-        let from = FileSource::Path(path);
-        files.insert(name, ExtraFile::Opaque { from, sha256 });
-    }
-    Ok(())
+/// Why a folder can't be sent. Names are relative to it.
+enum FolderFault {
+    Unreadable(io::Error),
+    Empty,
+    /// With the entry of the folder that has the most files.
+    TooManyFiles(String),
+    BadFile {
+        name: String,
+        problem: String,
+    },
 }
 
-/// Whether a path is not sent to hosts: hidden (but `.well-known`), Python's cache or virtualenv,
-/// `*.secrets.yaml`, or the cluster's secrets file under any name.
-fn stays_on_this_machine(path: &Path, secrets_file: Option<&Path>) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    (name.starts_with('.') && name != ".well-known")
-        || name.ends_with(".secrets.yaml")
-        || secrets_file.is_some_and(|file| path.canonicalize().is_ok_and(|path| path == file))
-        || name == "__pycache__"
-        || path.join("pyvenv.cfg").exists()
+impl FolderFault {
+    fn of_file(name: &str, path: &Path, error: &io::Error) -> Self {
+        let problem = match fs::read_link(path) {
+            Ok(target) if !path.exists() => {
+                format!("is a link to `{}`, which does not exist", target.display())
+            }
+            _ => format!("can't be read: {error}"),
+        };
+        let name = name.trim_end_matches('/').to_owned();
+        Self::BadFile { name, problem }
+    }
+
+    /// Returns what is wrong with the folder, and the help for it.
+    fn describe(self, is_app: bool) -> (String, String) {
+        let (problem, name) = match self {
+            Self::Unreadable(error) => {
+                let help = "a relative path begins at the inventory's folder";
+                return (format!("can't be read: {error}"), help.to_owned());
+            }
+            Self::Empty => {
+                let help = "hidden and excluded files don't count; a relative path begins at the inventory's folder";
+                return ("has no files".to_owned(), help.to_owned());
+            }
+            Self::TooManyFiles(name) => (
+                format!("has more than {MOST_FILES} files, most of them in `{name}`"),
+                name,
+            ),
+            Self::BadFile { name, problem } => (format!("has `{name}`, which {problem}"), name),
+        };
+        let help = if name == "node_modules" {
+            "install only what runs on the hosts: `npm ci --omit=dev`".to_owned()
+        } else if is_app {
+            format!(
+                "remove it, or leave it out: `exclude: [{:?}]`",
+                format!("/{name}")
+            )
+        } else {
+            "move it out of the folder".to_owned()
+        };
+        (problem, help)
+    }
+}
+
+/// The files below a folder, by their paths in it.
+struct FolderWalk<'a> {
+    exclusions: Gitignore,
+    /// The canonical path of the cluster's secrets file.
+    secrets_file: Option<&'a Path>,
+    files: BTreeMap<String, ExtraFile>,
+    left_out: Vec<String>,
+}
+
+impl FolderWalk<'_> {
+    /// Adds the files below a folder, as `<prefix><path>`.
+    fn add_folder(&mut self, folder: &Path, prefix: &str) -> Result<(), FolderFault> {
+        let entries = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let mut entries = entries.map_err(|error| match prefix {
+            "" => FolderFault::Unreadable(error),
+            _ => FolderFault::of_file(prefix, folder, &error),
+        })?;
+        entries.sort_by_key(fs::DirEntry::file_name);
+
+        for entry in entries {
+            let path = entry.path();
+            let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
+            if self.is_left_out(&name, &path) {
+                // There is one in each Python package, and nobody misses it.
+                if entry.file_name() != "__pycache__" {
+                    self.left_out.push(name);
+                }
+            } else if let Some(target) = link_in_node_modules(&name, &path) {
+                let sha256 = sha256_hex(&format!("link {}", target.display()));
+                self.add_file(name, FileSource::Link(target), sha256)?;
+            } else if path.is_dir() {
+                refuse_link_to_ancestor(&name, &path, folder)?;
+                self.add_folder(&path, &format!("{name}/"))?;
+            } else {
+                let hash = hash_file(&path);
+                let sha256 = hash.map_err(|error| FolderFault::of_file(&name, &path, &error))?;
+                self.add_file(name, FileSource::Path(path), sha256)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_file(
+        &mut self,
+        name: String,
+        from: FileSource,
+        sha256: String,
+    ) -> Result<(), FolderFault> {
+        self.files.insert(name, ExtraFile::Opaque { from, sha256 });
+        if self.files.len() <= MOST_FILES {
+            return Ok(());
+        }
+
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for top in self.files.keys().filter_map(|name| name.split('/').next()) {
+            *counts.entry(top).or_default() += 1;
+        }
+        let fullest = counts.into_iter().max_by_key(|(_, count)| *count);
+        Err(FolderFault::TooManyFiles(
+            fullest.unwrap_or_default().0.to_owned(),
+        ))
+    }
+
+    fn is_left_out(&self, name: &str, path: &Path) -> bool {
+        let is_secrets_file = self
+            .secrets_file
+            .is_some_and(|file| path.canonicalize().is_ok_and(|path| path == file));
+        is_secrets_file
+            || name.ends_with(".secrets.yaml")
+            || path.join("pyvenv.cfg").exists()
+            || self.exclusions.matched(name, path.is_dir()).is_ignore()
+    }
+}
+
+/// Returns the target of a link that leads from below `node_modules` to a place in the folder.
+fn link_in_node_modules(name: &str, path: &Path) -> Option<PathBuf> {
+    let parents = Path::new(name).parent()?;
+    if !parents.iter().any(|part| part == "node_modules") {
+        return None;
+    }
+    let target = fs::read_link(path)
+        .ok()
+        .filter(|target| target.is_relative())?;
+    let steps_up = target.iter().filter(|part| *part == "..").count();
+    (steps_up <= parents.iter().count()).then_some(target)
+}
+
+fn refuse_link_to_ancestor(name: &str, path: &Path, parent: &Path) -> Result<(), FolderFault> {
+    match (path.canonicalize(), parent.canonicalize()) {
+        (Ok(target), Ok(parent)) if parent.starts_with(&target) => Err(FolderFault::BadFile {
+            name: name.to_owned(),
+            problem: "is a link to a folder above itself".to_owned(),
+        }),
+        _ => Ok(()),
+    }
 }
 
 /// Returns one SHA-256, in hexadecimal, over a file's content and whether the file is executable.

@@ -1,8 +1,9 @@
 //! Reads `jobs:`, and checks each job against the service that runs it.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use regex_lite::Regex;
 use sha2::{Digest, Sha256};
 
 use sdtd_catalog::ServiceFolder;
@@ -91,11 +92,15 @@ fn read_job(
     let mut job = DesiredJob {
         engine: engine.service.name.clone(),
         file,
+        jar_files: Vec::new(),
         ready_within: READY_WITHIN,
         definition,
     };
     for (key, option) in options {
         read_job_option(reader, key, option, engine, &mut job);
+    }
+    if entry.node.entry("jars").is_none() {
+        check_plugins(reader, &file_entry.node, &job.file, engine);
     }
     Some(job)
 }
@@ -200,6 +205,66 @@ fn read_program(
     None
 }
 
+/// Reports the first plugin that a job's text names and its engine does not have.
+fn check_plugins(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    file: &Path,
+    engine: &EngineService<'_>,
+) -> Option<()> {
+    let plugins = engine.spec.plugins.as_ref()?;
+    // A file that is no text, such as a jar, brings its own.
+    let text = std::fs::read_to_string(file).ok()?;
+    let pattern = Regex::new(&plugins.pattern).ok()?;
+    let mut names = pattern
+        .captures_iter(&text)
+        .filter_map(|found| found.get(1));
+    let missing = names.find(|name| !plugins.installed.iter().any(|one| one == name.as_str()))?;
+
+    let cause = format!(
+        "line {} of this file needs `{}`, which `{}` does not have",
+        text[..missing.start()].matches('\n').count() + 1,
+        missing.as_str(),
+        engine.service.name
+    );
+    let help = format!(
+        "put its jars into a folder, and name that with `jars:`. Installed are {}",
+        quote_list(plugins.installed.iter().map(String::as_str))
+    );
+    let finding = Finding::error(ErrorCode::UnknownReference, node.span, cause);
+    reader.add_finding(finding.with_help(help));
+    Some(())
+}
+
+/// Returns the paths of the jars in a folder, sorted, and the SHA-256 of each.
+fn read_jars(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+) -> Option<(Vec<PathBuf>, Vec<String>)> {
+    let folder = reader.read_path(node, "`jars`")?;
+    let problem = match hash_jars(&folder) {
+        Ok(jars) if jars.is_empty() => "has no jars".to_owned(),
+        Ok(jars) => return Some(jars.into_iter().unzip()),
+        Err(error) => format!("can't be read: {error}"),
+    };
+    let cause = format!("the folder {} {problem}", folder.display());
+    let help = "name a folder with jars; a relative path begins at the inventory's folder";
+    reader.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+    None
+}
+
+fn hash_jars(folder: &Path) -> std::io::Result<BTreeMap<PathBuf, String>> {
+    let mut jars = BTreeMap::new();
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|ending| ending == "jar") {
+            let sha256 = to_hex(&Sha256::digest(std::fs::read(&path)?));
+            jars.insert(path, sha256);
+        }
+    }
+    Ok(jars)
+}
+
 /// Returns `None` if it gave up on the value, which it has reported.
 fn read_job_option(
     reader: &mut InventoryReader<'_>,
@@ -241,6 +306,7 @@ fn read_job_option(
                     .push(reader.read_text(item, "an argument")?.to_owned());
             }
         }
+        JobKey::Jars => (job.jar_files, definition.jars) = read_jars(reader, node)?,
         JobKey::Parallelism => {
             definition.parallelism = reader.read_number(node, name, 1, 1000)?.try_into().ok()?
         }

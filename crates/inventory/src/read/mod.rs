@@ -3,6 +3,7 @@
 //! All go through the [`reader`], which collects the findings. A module is named after the key that
 //! it reads. What concerns several parts at once is checked afterwards, in `rules`.
 
+mod app_route;
 pub(crate) mod apps;
 mod config;
 mod data_folders;
@@ -16,6 +17,7 @@ pub(crate) mod jobs;
 mod process_options;
 pub(crate) mod reader;
 pub(crate) mod role_placement;
+mod schedule;
 pub(crate) mod security;
 mod service;
 pub(crate) mod services;

@@ -4,6 +4,7 @@
 //! invalid value and returns `None`, and its caller goes on with the next key. So one run shows all
 //! mistakes, and a `None` needs no second message. `what` names the value in messages.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use sdtd_catalog::Catalog;
@@ -33,6 +34,8 @@ pub(crate) struct InventoryReader<'a> {
     /// The canonical path of the cluster's secrets file, if known. Folder settings leave this file
     /// out.
     pub(crate) secrets_file: Option<PathBuf>,
+    /// The patterns under `exclude:`, by the name of their app.
+    pub(crate) excluded_files: BTreeMap<String, Vec<String>>,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -41,6 +44,7 @@ impl<'a> InventoryReader<'a> {
         Self {
             context,
             secrets_file: None,
+            excluded_files: BTreeMap::new(),
             findings,
         }
     }

@@ -19,7 +19,7 @@ use super::folder_setting::read_folder_setting;
 use super::process_options::{ProcessOptionReader, extra_file_names};
 use super::reader::{InventoryReader, describe_value};
 use super::role_placement::{self, PlacementLimits};
-use super::setting_values::read_setting;
+use super::setting_values::{read_setting, take_entry_secrets};
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{quote_for_message, quote_list};
 use crate::diagnostics::version_hint::suggest_version;
@@ -53,6 +53,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
         hosts: BTreeMap::new(),
         process: ProcessOptions::default(),
         process_by_role: BTreeMap::new(),
+        left_out_files: Vec::new(),
         needs,
         stand_ins: BTreeMap::new(),
     }
@@ -289,9 +290,13 @@ fn read_settings(
         spec.is_some_and(|spec| spec.true_if_several.is_none())
     };
     for entry in entries.iter().filter(given) {
-        let Some(value) = read_setting(reader, entry, &specs[entry.key.as_str()]) else {
+        let spec = &specs[entry.key.as_str()];
+        let Some(mut value) = read_setting(reader, entry, spec) else {
             continue;
         };
+        let secrets = take_entry_secrets(&entry.key, spec, &mut value);
+        service.settings.extend(secrets);
+
         let version = context.descriptor().version_spec(&service.version);
         match version.and_then(|version| version.settings.get(&entry.key)) {
             Some(only) if *only != value => {

@@ -2,17 +2,22 @@
 
 use serde_json::{Map, Value as Json};
 
-use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
+use sdtd_catalog::descriptor::{SettingKind, SettingSpec, entry_secret_name};
 use sdtd_model::error_code::ErrorCode;
 
+use super::app_route::has_only;
+use super::process_options::read_bytes;
 use super::reader::{InventoryReader, describe_value};
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
-use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
 /// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked
 /// in all output.
 const SHORTEST_SECRET: usize = 12;
+
+/// The most bytes of a `file` setting, which becomes a part of a configuration file.
+const LONGEST_FILE: usize = 1 << 20;
 
 /// Reads a setting as JSON. Returns `None` for an invalid one, and for a folder, which
 /// `read_folder_setting` reads.
@@ -32,6 +37,7 @@ pub(super) fn read_setting(
         SettingKind::List => read_texts(reader, node, &what).map(Json::from),
         SettingKind::Map => Some(read_map(reader, entry, setting)),
         SettingKind::Folder => None,
+        SettingKind::File => read_text_file(reader, node, &what).map(Json::from),
         SettingKind::Secret => {
             let text = reader.read_text(node, &what)?;
             if text.chars().count() < SHORTEST_SECRET {
@@ -46,6 +52,7 @@ pub(super) fn read_setting(
         }
         SettingKind::Text => {
             let text = reader.read_text(node, &what)?;
+            check_not_reserved(reader, setting, text, node.span)?;
             let allowed = || setting.one_of.iter().map(String::as_str);
             if !setting.one_of.is_empty() && !setting.one_of.iter().any(|one| one == text) {
                 let help = did_you_mean(text, allowed())
@@ -63,6 +70,59 @@ pub(super) fn read_setting(
             Some(Json::from(text))
         }
     }
+}
+
+/// Removes the secret fields from the entries of a `map` setting, and returns them as settings of
+/// their own. So they are kept, generated and masked like all secrets.
+pub(super) fn take_entry_secrets(
+    name: &str,
+    setting: &SettingSpec,
+    value: &mut Json,
+) -> Vec<(String, Json)> {
+    let mut secrets = Vec::new();
+    for (entry, fields) in value.as_object_mut().into_iter().flatten() {
+        for (field, _) in setting.secret_fields() {
+            let secret = fields.as_object_mut().and_then(|all| all.remove(field));
+            let given = secret.filter(|secret| !secret.is_null());
+            secrets.extend(given.map(|secret| (entry_secret_name(name, entry, field), secret)));
+        }
+    }
+    secrets
+}
+
+fn read_text_file(reader: &mut InventoryReader<'_>, node: &YamlNode, what: &str) -> Option<String> {
+    let path = reader.read_path(node, what)?;
+    let (problem, help) = match read_bytes(&path).map(String::from_utf8) {
+        Ok(Ok(text)) if text.len() <= LONGEST_FILE => return Some(text),
+        Ok(Ok(_)) => (
+            "is larger than 1 MiB".to_owned(),
+            "load large data with a one-time job under `apps:`",
+        ),
+        Ok(Err(_)) => ("is not a text in UTF-8".to_owned(), "save it as UTF-8"),
+        Err(error) => (
+            format!("can't be read: {error}"),
+            "a relative path begins at the inventory's folder",
+        ),
+    };
+    let cause = format!("{} {problem}", describe_value(node));
+    reader
+        .add_finding(Finding::error(ErrorCode::LocalFileFailed, node.span, cause).with_help(help));
+    None
+}
+
+fn check_not_reserved(
+    reader: &mut InventoryReader<'_>,
+    setting: &SettingSpec,
+    name: &str,
+    span: SourceSpan,
+) -> Option<()> {
+    if !setting.reserved.iter().any(|reserved| reserved == name) {
+        return Some(());
+    }
+    let cause = format!("the name `{name}` is reserved");
+    let finding = Finding::error(ErrorCode::InvalidValue, span, cause);
+    reader.add_finding(finding.with_help("write another one"));
+    None
 }
 
 /// Reads a list of non-empty texts. Only the first invalid item is reported.
@@ -89,6 +149,14 @@ fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingS
     let mut entries = Map::new();
     for entry in reader.map_entries(&map.node, &quote_for_message(&map.key)) {
         let what = format!("{} under `{}`", quote_for_message(&entry.key), map.key);
+        check_not_reserved(reader, setting, &entry.key, entry.key_span);
+        // Such a name becomes a part of a secret's name.
+        if setting.secret_fields().next().is_some() && !has_only(&entry.key, "_-") {
+            let cause = format!("{what} is not a valid name");
+            let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
+            reader.add_finding(finding.with_help("use only letters, digits, `_` and `-`"));
+        }
+
         let given = match entry.node.value {
             YamlValue::Null => &[],
             _ => reader.map_entries(&entry.node, &what),
@@ -96,7 +164,8 @@ fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingS
 
         let mut fields = Map::new();
         for (name, spec) in &setting.fields {
-            if spec.default.is_none() && entry.node.entry(name).is_none() {
+            let is_required = spec.default.is_none() && spec.kind != SettingKind::Secret;
+            if is_required && entry.node.entry(name).is_none() {
                 let cause = format!("{what} has no `{name}`");
                 let finding = Finding::error(ErrorCode::MissingKey, entry.key_span, cause);
                 reader.add_finding(finding.with_help(format!("add `{name}`: {}", spec.help)));

@@ -32,11 +32,15 @@ pub(super) fn read_logins(
             &format!("user {}", quote_for_message(&user.key)),
             keys::USER,
         );
+        let inspect = user.node.entry("inspect");
+        let inspect = inspect.and_then(|entry| reader.read_boolean(&entry.node, "`inspect`"));
         let permissions = LoginPermissions {
             read: read_patterns(reader, &user.node, "read"),
             write: read_patterns(reader, &user.node, "write"),
             groups: read_patterns(reader, &user.node, "groups"),
             transactions: read_patterns(reader, &user.node, "transactions"),
+            manage: read_patterns(reader, &user.node, "manage"),
+            inspect: inspect.unwrap_or(false),
         };
 
         let names = read_text_list(reader, &user.node, "logins")

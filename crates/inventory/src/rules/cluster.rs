@@ -108,6 +108,8 @@ struct OpenPort<'a> {
     port: u16,
     /// The beginning of the requests' paths, for an endpoint that can share the port.
     path: Option<&'a str>,
+    /// The host names to which such an endpoint is limited.
+    hosts: &'a [String],
     title: String,
     span: SourceSpan,
 }
@@ -119,10 +121,13 @@ impl OpenPort<'_> {
         self.of.ports.contains_key(self.name) || self.of.is_app()
     }
 
-    /// Whether both need the same port, unless they are endpoints that share it by different paths.
+    /// Whether both need the same port, unless they are endpoints that share it by different paths
+    /// or host names.
     fn conflicts_with(&self, other: &Self) -> bool {
         let paths = self.path.zip(other.path);
-        self.port == other.port && paths.is_none_or(|(own, other)| own == other)
+        let share_a_name =
+            self.hosts == other.hosts || self.hosts.iter().any(|name| other.hosts.contains(name));
+        self.port == other.port && paths.is_none_or(|(own, other)| own == other && share_a_name)
     }
 
     /// Returns the inventory key that sets the port, for messages, such as `ports: { client: … }`.
@@ -165,6 +170,7 @@ fn opened_ports<'a>(
                 // Further instances on a host take the ports that follow.
                 port: first.saturating_add(copy),
                 path: None,
+                hosts: &[],
                 title: format!("`{name}` of {} {}", at.service.name, at.name),
                 span: span(at.service, name),
             });
@@ -178,6 +184,7 @@ fn opened_ports<'a>(
         name: endpoint.name,
         port: endpoint.listen_port(),
         path: endpoint.spec.path.as_deref(),
+        hosts: &endpoint.spec.hosts,
         title: format!(
             "{} {} for `{}` of {}",
             at.service.name, at.name, endpoint.name, endpoint.service.name
@@ -196,6 +203,7 @@ fn check_ports(
     findings: &mut Vec<Finding>,
 ) {
     let mut open: Vec<OpenPort<'_>> = Vec::new();
+    let mut clashing_apps = Vec::new();
     for current in placed
         .iter()
         .flat_map(|at| opened_ports(at, endpoints, root))
@@ -207,6 +215,15 @@ fn check_ports(
             open.push(current);
             continue;
         };
+
+        // The further port of an app follows from its first, so one change ends both clashes.
+        if current.at.service.is_app() {
+            let pair = (&current.of.name, &other.of.name);
+            if clashing_apps.contains(&pair) {
+                continue;
+            }
+            clashing_apps.push(pair);
+        }
 
         let host = shared_host(current.at, other.at).unwrap_or_default();
         let cause = format!(
@@ -220,10 +237,14 @@ fn check_ports(
         } else {
             (other, &current)
         };
+        let what = match here.path.and(there.path) {
+            Some(_) => "`host`, `path` or `port`",
+            None => "port",
+        };
         let finding = Finding::error(ErrorCode::DuplicateEntry, here.span, cause)
             .with_related(there.span, "the other one")
             .with_help(format!(
-                "give one of them another port: {}",
+                "give one of them another {what}: {}",
                 here.setting_to_change()
             ));
         findings.push(finding);

@@ -138,13 +138,17 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
         InventoryKeyType::Boolean => or_variable(json!({ "type": "boolean" })),
         InventoryKeyType::SecretVariables => {
             let file = object_schema(keys::SECRET_FILE, &["file"], catalog);
+            let login = object_schema(keys::SECRET_LOGIN, &["login"], catalog);
             let secret =
-                json!({ "anyOf": [definition_reference("text"), file, { "type": "null" }] });
+                json!({ "anyOf": [definition_reference("text"), file, login, { "type": "null" }] });
             json!({ "type": "object", "additionalProperties": secret })
         }
         InventoryKeyType::Users => {
             let user = object_schema(keys::USER, &[], catalog);
             json!({ "type": ["object", "null"], "propertyNames": definition_reference("name"), "additionalProperties": user })
+        }
+        InventoryKeyType::TextOrTexts => {
+            json!({ "type": ["string", "array"], "items": { "type": "string" } })
         }
         InventoryKeyType::Texts => {
             json!({ "type": "array", "items": definition_reference("text") })
@@ -342,7 +346,7 @@ fn setting_schema(setting: &SettingSpec) -> Json {
         SettingKind::Integer => or_variable(json!({ "type": "integer" })),
         SettingKind::Boolean => or_variable(json!({ "type": "boolean" })),
         SettingKind::Secret => definition_reference("text"),
-        SettingKind::Folder => json!({ "type": "string", "minLength": 1 }),
+        SettingKind::File | SettingKind::Folder => json!({ "type": "string", "minLength": 1 }),
         SettingKind::List => json!({ "type": "array", "items": definition_reference("text") }),
         SettingKind::Map => {
             let mut entry = json!({ "type": ["object", "null"], "additionalProperties": false });

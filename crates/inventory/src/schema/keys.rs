@@ -58,6 +58,8 @@ pub(crate) enum InventoryKeyType {
     Users,
     /// A list of texts.
     Texts,
+    /// A text, or a list of them.
+    TextOrTexts,
     /// A list of networks, or such lists by service.
     Networks,
     /// Anything.
@@ -135,6 +137,16 @@ pub(crate) const USER: &[InventoryKey] = &[
         "transactions",
         InventoryKeyType::Texts,
         "The transactional IDs that it may use.",
+    ),
+    inventory_key(
+        "manage",
+        InventoryKeyType::Texts,
+        "The topics that it may create, configure, empty and delete, as a stream processor does with its inner ones.",
+    ),
+    inventory_key(
+        "inspect",
+        InventoryKeyType::Boolean,
+        "Whether it may see the brokers, all topics and groups, and their settings, as a web console does. Messages need `read`.",
     ),
     inventory_key(
         "logins",
@@ -431,6 +443,11 @@ key_table! {
         InventoryKeyType::Texts,
         "The arguments of the program; SQL has none.",
     ),
+    Jars => inventory_key(
+        "jars",
+        InventoryKeyType::Path,
+        "A folder with further jars that it needs, such as a connector and its database driver.",
+    ),
     Parallelism => inventory_key(
         "parallelism",
         InventoryKeyType::Number(1, 1000),
@@ -459,6 +476,11 @@ key_table! {
         InventoryKeyType::Path,
         "The folder with its files, which is its read-only working directory. Required.",
     ),
+    Exclude => inventory_key(
+        "exclude",
+        InventoryKeyType::Texts,
+        "Files and folders that hosts don't get, as patterns of a `.gitignore`. Hidden ones are excluded anyway; `\"!.next\"` sends one.",
+    ),
     Run => inventory_key(
         "run",
         InventoryKeyType::Text,
@@ -468,6 +490,11 @@ key_table! {
         "static",
         InventoryKeyType::Boolean,
         "Whether a web server serves its files as they are, instead of `run`.",
+    ),
+    Fallback => inventory_key(
+        "fallback",
+        InventoryKeyType::Text,
+        "The file that a `static` site serves for all paths that have none, such as the `index.html` of a single-page app.",
     ),
     Python => inventory_key(
         "python",
@@ -487,7 +514,12 @@ key_table! {
     Schedule => inventory_key(
         "schedule",
         InventoryKeyType::Text,
-        "When the command runs on one of the instances, as in a crontab and in UTC: `\"30 2 * * *\"`.",
+        "When the command runs on one of the instances, as in a crontab: `\"30 2 * * MON-FRI\"` or `\"@daily\"`.",
+    ),
+    Timezone => inventory_key(
+        "timezone",
+        InventoryKeyType::Text,
+        "The time zone of its `schedule`, such as `Europe/Paris`; UTC if not given.",
     ),
     Port => inventory_key(
         "port",
@@ -502,7 +534,7 @@ key_table! {
     Route => inventory_key(
         "route",
         InventoryKeyType::Mapping(ROUTE),
-        "The port and path at which the load balancer accepts its requests.",
+        "Which requests the load balancer sends to it.",
     ),
     Env => inventory_key(
         "env",
@@ -512,17 +544,17 @@ key_table! {
     Secrets => inventory_key(
         "secrets",
         InventoryKeyType::SecretVariables,
-        "Its secret environment variables: `\"${NAME}\"`, `{ file: PATH }`, or no value to generate one. An empty text is left out.",
+        "Its secret environment variables: `\"${NAME}\"`, `{ file: PATH }`, `{ login: NAME }` for the password of a login under `users`, or no value to generate one. An empty text is left out.",
     ),
     Needs => inventory_key(
         "needs",
         InventoryKeyType::Texts,
-        "The services and apps that must be ready before it starts, besides those that it refers to.",
+        "The services and apps that must be ready before it starts, besides those that it refers to. `java` and `node` give it these runtimes.",
     ),
     Memory => inventory_key(
         "memory",
         InventoryKeyType::Size,
-        "The memory that an instance needs, which sdtd plans with but does not enforce; 128M if not given, 32M if it is `static`.",
+        "The memory that an instance needs, which sdtd plans with; it is killed above twice as much, or 512M if that is more. 128M if not given, 32M if it is `static`.",
     ),
     ReadyWithin => inventory_key(
         "ready_within",
@@ -532,7 +564,7 @@ key_table! {
     StopWithin => inventory_key(
         "stop_within",
         InventoryKeyType::Time,
-        "How long an instance may take to stop before it is killed; `30s` if not given.",
+        "How long an instance may take to finish the requests of its route, and then to stop before it is killed; `30s` if not given.",
     ),
 }
 
@@ -542,12 +574,27 @@ key_table! {
     Port => inventory_key(
         "port",
         InventoryKeyType::Port,
-        "The port on the load balancer; 80 if not given.",
+        "The port on the load balancer; 80 if not given, or 443 with a `certificate`.",
     ),
     Path => inventory_key(
         "path",
         InventoryKeyType::Text,
         "The beginning of the requests' paths, which the app gets too; `/` if not given.",
+    ),
+    Host => inventory_key(
+        "host",
+        InventoryKeyType::TextOrTexts,
+        "The host names that the requests ask for, such as `shop.example.org`; any if not given.",
+    ),
+    Sticky => inventory_key(
+        "sticky",
+        InventoryKeyType::Boolean,
+        "Whether a client stays with one instance, for sessions in its memory and for Socket.IO.",
+    ),
+    Certificate => inventory_key(
+        "certificate",
+        InventoryKeyType::TextOrTexts,
+        "The PEM files with your own certificate, its chain and its key. The route then speaks HTTPS.",
     ),
 }
 
@@ -556,4 +603,11 @@ pub(crate) const SECRET_FILE: &[InventoryKey] = &[inventory_key(
     "file",
     InventoryKeyType::Path,
     "The text file with its value.",
+)];
+
+/// The keys of an app's secret that is the password of a login.
+pub(crate) const SECRET_LOGIN: &[InventoryKey] = &[inventory_key(
+    "login",
+    InventoryKeyType::Text,
+    "The login under `users` whose password it is.",
 )];

@@ -112,6 +112,12 @@ fn write_service(out: &mut String, name: &str, descriptor: &ServiceDescriptor) {
             "\nReferences for apps: {}.\n",
             references.join(", ")
         ));
+        let mut specs = descriptor.references.values();
+        if let Some(map) = specs.find_map(|reference| reference.for_each()) {
+            out.push_str(&format!(
+                "For an entry of `{map}`, put its name in the middle: `${{{name}.NAME.…}}`.\n"
+            ));
+        }
     }
 
     let reserved = descriptor.config.iter().flat_map(|config| &config.reserved);
@@ -181,6 +187,7 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::SecretVariables => "names and secrets".to_owned(),
         InventoryKeyType::Users => "users by name".to_owned(),
         InventoryKeyType::Texts => "a list of texts".to_owned(),
+        InventoryKeyType::TextOrTexts => "a text, or a list of them".to_owned(),
         InventoryKeyType::Topics => "topics by name".to_owned(),
         InventoryKeyType::Networks => "a list of networks, or such lists by service".to_owned(),
         InventoryKeyType::Anything => "anything".to_owned(),
@@ -220,6 +227,7 @@ fn describe_setting_type(setting: &SettingSpec) -> String {
         SettingKind::Uuid => "22 letters and digits",
         SettingKind::List => "a list of texts",
         SettingKind::Map => "entries by name",
+        SettingKind::File => "a local file",
         SettingKind::Folder => "a local folder",
     };
     text.to_owned()

@@ -365,6 +365,7 @@ pub(crate) fn setting_help(descriptor: &ServiceDescriptor, setting: &SettingSpec
     }
 
     let default = match &setting.default {
+        Some(serde_json::Value::String(text)) if text.is_empty() => String::new(),
         Some(serde_json::Value::String(text)) => format!(" `{text}` if not given."),
         Some(value) => format!(" `{value}` if not given."),
         None => String::new(),

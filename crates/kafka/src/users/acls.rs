@@ -25,8 +25,31 @@ const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const READ: i8 = 3;
 const WRITE: i8 = 4;
+const CREATE: i8 = 5;
+const DELETE: i8 = 6;
+const ALTER: i8 = 7;
 const DESCRIBE: i8 = 8;
+const DESCRIBE_CONFIGS: i8 = 10;
+const ALTER_CONFIGS: i8 = 11;
 const ALLOW: i8 = 3;
+
+/// The name of the only resource of the type `CLUSTER`.
+const CLUSTER_NAME: &str = "kafka-cluster";
+
+/// What each operation allows, by its number in the protocol, in words that go before a resource.
+const OPERATIONS: [(i8, &str); 11] = [
+    (2, "everything on"),
+    (READ, "reading"),
+    (WRITE, "writing"),
+    (CREATE, "creating"),
+    (DELETE, "deleting"),
+    (ALTER, "altering"),
+    (DESCRIBE, "describing"),
+    (9, "acting as a broker of"),
+    (DESCRIBE_CONFIGS, "reading the settings of"),
+    (ALTER_CONFIGS, "changing the settings of"),
+    (12, "idempotent writes to"),
+];
 
 /// A Kafka ACL entry without its principal: it allows an operation on a named or prefixed resource,
 /// from a host.
@@ -39,15 +62,32 @@ pub(super) struct AclEntry {
     host: String,
 }
 
+impl AclEntry {
+    fn literal(resource_type: i8, name: &str, operation: i8) -> Self {
+        Self {
+            resource_type,
+            operation,
+            name: name.to_owned(),
+            pattern_type: LITERAL,
+            host: "*".to_owned(),
+        }
+    }
+}
+
 impl fmt::Display for AclEntry {
     /// Writes what the entry allows, such as `reading shop-*`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let known = OPERATIONS
+            .iter()
+            .find(|(number, _)| *number == self.operation);
+        let operation = known.map_or("an unknown operation on", |(_, words)| words);
         match (self.resource_type, self.operation) {
-            (TOPIC, READ) => write!(f, "reading"),
-            (TOPIC, WRITE) => write!(f, "writing"),
+            (CLUSTER, _) => return write!(f, "{operation} the cluster"),
             (GROUP, READ) => write!(f, "group"),
+            (GROUP, _) => write!(f, "{operation} group"),
             (TRANSACTIONAL_ID, WRITE) => write!(f, "transactions"),
-            (_, operation) => write!(f, "operation {operation} on"),
+            (TRANSACTIONAL_ID, _) => write!(f, "{operation} transactions"),
+            _ => write!(f, "{operation}"),
         }?;
 
         let wildcard = if self.pattern_type == PREFIXED {
@@ -60,21 +100,34 @@ impl fmt::Display for AclEntry {
 }
 
 /// Returns the ACL entries for a login's topics, groups and transactions; a name ending in `*`
-/// becomes a prefix. Reading and writing imply describing.
+/// becomes a prefix. Each operation implies describing, and changing settings implies reading them.
 pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntry> {
     let LoginPermissions {
         read,
         write,
         groups,
         transactions,
+        manage,
+        inspect,
     } = permissions;
 
     let mut entries = BTreeSet::new();
+    if *inspect {
+        entries = monitor_entries(MonitorAccess::Metadata);
+        entries.insert(AclEntry::literal(CLUSTER, CLUSTER_NAME, DESCRIBE_CONFIGS));
+        entries.insert(AclEntry::literal(TOPIC, "*", DESCRIBE_CONFIGS));
+    }
+
     for (patterns, resource_type, operation) in [
         (read, TOPIC, READ),
         (write, TOPIC, WRITE),
         (groups, GROUP, READ),
         (transactions, TRANSACTIONAL_ID, WRITE),
+        (manage, TOPIC, CREATE),
+        // It also allows to delete old messages, and the next one to add partitions.
+        (manage, TOPIC, DELETE),
+        (manage, TOPIC, ALTER),
+        (manage, TOPIC, ALTER_CONFIGS),
     ] {
         for pattern in patterns {
             let (name, pattern_type) = match pattern.strip_suffix('*') {
@@ -97,7 +150,7 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
 /// read all topics too.
 pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     let mut allowed = vec![
-        (CLUSTER, "kafka-cluster", DESCRIBE),
+        (CLUSTER, CLUSTER_NAME, DESCRIBE),
         (TOPIC, "*", DESCRIBE),
         (GROUP, "*", DESCRIBE),
     ];
@@ -107,13 +160,7 @@ pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
 
     let entries = allowed
         .into_iter()
-        .map(|(resource_type, name, operation)| AclEntry {
-            resource_type,
-            operation,
-            name: name.to_owned(),
-            pattern_type: LITERAL,
-            host: "*".to_owned(),
-        });
+        .map(|(resource_type, name, operation)| AclEntry::literal(resource_type, name, operation));
     entries.collect()
 }
 
@@ -212,4 +259,25 @@ pub(super) async fn set_entries(
         }))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn managing_and_inspecting_are_named_in_words() {
+        let permissions = LoginPermissions {
+            manage: BTreeSet::from(["shop-*".to_owned()]),
+            inspect: true,
+            ..LoginPermissions::default()
+        };
+        let words = Vec::from_iter(wanted_entries(&permissions).iter().map(ToString::to_string));
+        assert_eq!(
+            words.join(", "),
+            "creating shop-*, deleting shop-*, altering shop-*, describing *, \
+             reading the settings of *, changing the settings of shop-*, describing group *, \
+             describing the cluster, reading the settings of the cluster"
+        );
+    }
 }

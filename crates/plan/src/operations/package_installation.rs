@@ -8,6 +8,7 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::describe_version;
+use sdtd_model::text_for_people::join_first;
 use sdtd_plan_model::Step;
 
 use crate::desired::compare::StepCollector;
@@ -220,9 +221,15 @@ fn push_extra_files(
         Some(MissingPackage::File(file)) => Some(file),
         Some(_) => None,
     };
+    let mut description = format!("files: {}", extra.describe_names());
+    if !wanted.left_out_files.is_empty() {
+        let names = join_first(wanted.left_out_files.iter().cloned(), 10, ", ");
+        description += &format!(" (left out: {names})");
+    }
+
     steps.steps.push(Step::Package {
         name: service.to_string(),
-        version: format!("files: {}", extra.describe_names()),
+        version: description,
         sha256: file.map(|f| f.sha256.clone()).unwrap_or_default(),
         store: tree.home.clone(),
         size: file.map_or(0, |f| f.size),

@@ -8,6 +8,7 @@
 //!    another path, which restarts whoever reads one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_catalog::{Catalog, DynamicKeys};
@@ -209,6 +210,22 @@ fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, E
     files
 }
 
+/// Returns the folders of this machine in which a service's added files include Python wheels.
+pub(super) fn wheel_folders(service: &Service) -> BTreeSet<PathBuf> {
+    let mut folders = BTreeSet::new();
+    for file in service.process.files.values() {
+        if let ExtraFile::Opaque {
+            from: FileSource::Path(path),
+            ..
+        } = file
+            && path.extension().is_some_and(|ending| ending == "whl")
+        {
+            folders.extend(path.parent().map(Path::to_owned));
+        }
+    }
+    folders
+}
+
 /// A service's added files that are binary, large or secret, as one package.
 pub(crate) struct OpaqueFiles {
     /// The name of their package: that of the service, and a hash of the files.
@@ -274,11 +291,13 @@ impl OpaqueFiles {
     fn package_request(&self, arch: CpuArchitecture) -> artifact::PackageRequest {
         let mut texts = BTreeMap::new();
         let mut binary_files = BTreeMap::new();
+        let mut links = BTreeMap::new();
         texts.insert(artifact::NAME_FILE.to_owned(), self.name.to_string());
         for (name, from) in &self.files {
             match from {
                 FileSource::Inventory(text) => _ = texts.insert(name.clone(), text.clone()),
                 FileSource::Path(path) => _ = binary_files.insert(name.clone(), path.clone()),
+                FileSource::Link(target) => _ = links.insert(name.clone(), target.clone()),
             }
         }
 
@@ -289,6 +308,7 @@ impl OpaqueFiles {
             sources: vec![artifact::PackageSource::Files {
                 texts,
                 others: binary_files,
+                links,
             }],
             given: None,
             file_names: Vec::new(),

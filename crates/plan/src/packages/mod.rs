@@ -627,6 +627,7 @@ pub fn package_request(
                     lock: lock_text(lock)?,
                     python_version: python_version.clone(),
                     into: text(into)?,
+                    local_folders: extra_files::wheel_folders(service),
                 })
             }
             descriptor::PackageSourceSpec::Go { package, tags } => {
@@ -661,6 +662,7 @@ pub fn package_request(
                     others: binary_files
                         .filter_map(|(p, file)| Some((inside(p)?, file.to_owned())))
                         .collect(),
+                    links: BTreeMap::new(),
                 }
             }
         });

@@ -207,6 +207,10 @@ fn endpoint_values(endpoint: &PlacedEndpoint<'_>, instances: &[InstanceView]) ->
         address: m.address.clone(),
         port: m.ports.get(&spec.port).copied(),
         check_port: m.ports.get(check_port.unwrap_or(&spec.port)).copied(),
+        agent_port: spec
+            .agent_port
+            .as_ref()
+            .and_then(|name| m.ports.get(name).copied()),
     };
     EndpointValues {
         title: endpoint.title(),
@@ -215,6 +219,9 @@ fn endpoint_values(endpoint: &PlacedEndpoint<'_>, instances: &[InstanceView]) ->
         role: endpoint.role.to_string(),
         listen_port: endpoint.listen_port(),
         path: spec.path.clone(),
+        hosts: spec.hosts.clone(),
+        certificate: spec.certificate.clone(),
+        agent_port: spec.agent_port.clone(),
         mode: spec.mode,
         balance: spec.balance,
         check: spec.check.clone(),

@@ -31,7 +31,7 @@ pub(crate) fn with_generated_values(
     for secret in secret_settings(cluster, catalog) {
         let value = secret.effective_value(cluster, facts, seed);
         let settings = &mut completed.services[secret.service].settings;
-        settings.insert(secret.name.to_owned(), Json::from(value));
+        settings.insert(secret.name, Json::from(value));
     }
 
     let prefix = name_prefix(cluster);

@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 use tracing::debug;
 
 use sdtd_catalog::Catalog;
-use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
+use sdtd_catalog::descriptor::{SettingKind, SettingSpec, entry_secret_name};
 use sdtd_facts::{Facts, HostFacts};
 use sdtd_inventory::Cluster;
 use sdtd_model::digest::sha256_hex;
@@ -43,7 +43,7 @@ pub struct SecretSetting<'a> {
     /// The service.
     pub service: &'a ServiceName,
     /// The setting's name.
-    pub name: &'a str,
+    pub name: String,
     /// Its definition in the descriptor.
     pub spec: &'a SettingSpec,
     value: Option<&'a str>,
@@ -121,8 +121,11 @@ pub fn secret_settings<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<Se
             .into_iter()
             .flat_map(|folder| &folder.descriptor.settings)
         {
-            if spec.kind == SettingKind::Secret && spec.when.holds_with(&service.settings) {
-                let value = service.settings.get(name).and_then(Json::as_str);
+            if !spec.when.holds_with(&service.settings) {
+                continue;
+            }
+            for (name, spec) in secrets_in_setting(name, spec, service.settings.get(name)) {
+                let value = service.settings.get(&name).and_then(Json::as_str);
                 secrets.push(SecretSetting {
                     service: &service.name,
                     name,
@@ -131,6 +134,23 @@ pub fn secret_settings<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<Se
                 });
             }
         }
+    }
+    secrets
+}
+
+/// Lists a setting that is a secret, or the secret fields of the entries of a `map`, by name.
+fn secrets_in_setting<'a>(
+    name: &str,
+    spec: &'a SettingSpec,
+    value: Option<&Json>,
+) -> Vec<(String, &'a SettingSpec)> {
+    if spec.kind == SettingKind::Secret {
+        return vec![(name.to_owned(), spec)];
+    }
+    let mut secrets = Vec::new();
+    for (entry, _) in value.and_then(Json::as_object).into_iter().flatten() {
+        let fields = spec.secret_fields();
+        secrets.extend(fields.map(|(field, spec)| (entry_secret_name(name, entry, field), spec)));
     }
     secrets
 }

@@ -160,7 +160,10 @@ impl<'a> LoadBalancer<'a> {
                 .collect();
             let address = match (endpoint.mode, sockets.first()) {
                 (LoadBalancerMode::Http, Some(socket)) => {
-                    let scheme = if self.accepts_tls { "https" } else { "http" };
+                    let has_tls = self.accepts_tls || endpoint.certificate.is_some();
+                    let scheme = if has_tls { "https" } else { "http" };
+                    let named = endpoint.hosts.first().map(|name| format!("{name}:{port}"));
+                    let socket = named.as_ref().unwrap_or(socket);
                     let path = endpoint.path.as_deref().unwrap_or_default();
                     format!("{scheme}://{socket}{path}")
                 }

@@ -39,6 +39,9 @@ const DEAD_AFTER: Duration = Duration::from_secs(25);
 /// The pause between two looks at a unit. Each costs its host a shell, while a starting service
 /// needs the CPU.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// How long a hook must say that waiting won't help before that is believed. Right after a start,
+/// it can still see the state from before.
+const BROKEN_AFTER: Duration = Duration::from_secs(20);
 /// systemd's state of a unit that has not run its command yet, or waits to be restarted.
 const STARTS: &str = "activating";
 /// How many log lines are shown with a failure, and from how many they are chosen.
@@ -165,7 +168,15 @@ impl Executor {
         for probe in &wave.ready {
             let is_port = matches!(probe, Probe::Tcp(_));
             let pause = if is_port { KNOCK } else { PAUSE };
-            let run_probe = || self.prober.probe_instance(probe, member);
+            let run_probe = || async {
+                match self.prober.probe_instance(probe, member).await {
+                    // A quorum without a majority, for example, heals when the others start.
+                    ProbeAnswer::Broken(why) if !matches!(probe, Probe::Exec { .. }) => {
+                        ProbeAnswer::NotYet(why)
+                    }
+                    answer => answer,
+                }
+            };
             let log = AnswerLog::new(member, format!("ready: {probe}"));
             self.poll_until_yes(wave, member, &mut wait, pause, log, run_probe)
                 .await?;
@@ -211,13 +222,21 @@ impl Executor {
 
         // Each probe starts with short pauses: once a port is open, the rest usually follows soon.
         let began = Instant::now();
+        let mut broken_since = None;
         loop {
             let answer = ask().await;
             log.note(&answer);
+            broken_since = matches!(answer, ProbeAnswer::Broken(_))
+                .then(|| broken_since.unwrap_or_else(Instant::now));
             let why = match answer {
                 ProbeAnswer::Yes(_) => return Ok(()),
                 ProbeAnswer::NotYet(why) | ProbeAnswer::Broken(why) => why,
             };
+            if broken_since.is_some_and(|since| since.elapsed() > BROKEN_AFTER) {
+                let cause = format!("{} can't become ready: {why}", member.id);
+                let problem = Problem::new(ErrorCode::InstanceNotReady, cause);
+                return Err(problem.with_help("correct that, and run the same command again"));
+            }
             self.report_waiting(deadline, wave, member, &why);
 
             if unit_watch.is_due() && self.check_unit_failure(unit_watch, member).await {

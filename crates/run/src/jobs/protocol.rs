@@ -23,7 +23,7 @@ pub enum AgentRequest<'a> {
     /// Appends a part in base64 to a run's file. An empty part ends the file, which exists only
     /// from then on.
     Store { run: &'a JobRun, part: &'a str },
-    /// Deletes the job's stored files, except that of this run.
+    /// Deletes the job's stored files, except those of this run.
     Prune { run: &'a JobRun },
     /// Fails if the engine can tell without a submission that the run would not start.
     Check { run: &'a JobRun },

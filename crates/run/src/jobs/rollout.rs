@@ -5,6 +5,7 @@
 //! 3. The record of a new version names its fallback, so whoever finds an unfinished trial can
 //!    finish it.
 
+use std::path::Path;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -156,7 +157,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         if let JobStart::From(path) = start {
             run.from = Some(path.clone());
         }
-        self.store_file(wanted, &run).await?;
+        self.store_files(wanted, &run).await?;
 
         // A finished job is no fallback: it would do its work again.
         let previous = present.clone().filter(|job| {
@@ -430,23 +431,33 @@ impl<A: JobAgent> JobRollout<'_, A> {
         Ok(Some(ObservedJob { record, status }))
     }
 
-    async fn store_file(&mut self, wanted: &DesiredJob, run: &JobRun) -> Result<(), Problem> {
+    async fn store_files(&mut self, wanted: &DesiredJob, run: &JobRun) -> Result<(), Problem> {
+        (self.report_progress)("sending its file");
+        self.store_file(&wanted.file, run).await?;
+
+        // The agent names a stored file after the hash and the kind of the run that it comes with.
+        let mut of_jar = run.clone();
+        of_jar.definition.kind = "jar".to_owned();
+        for (file, sha256) in wanted.jar_files.iter().zip(&run.definition.jars) {
+            of_jar.definition.sha256.clone_from(sha256);
+            self.store_file(file, &of_jar).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_file(&mut self, file: &Path, run: &JobRun) -> Result<(), Problem> {
         // A file that can't be read fails the comparison below.
-        let bytes = tokio::fs::read(&wanted.file)
+        let bytes = tokio::fs::read(file)
             .await
-            .inspect_err(|error| debug!(file = ?wanted.file, %error, "could not read a job's file"))
+            .inspect_err(|error| debug!(?file, %error, "could not read a job's file"))
             .unwrap_or_default();
         if to_hex(&Sha256::digest(&bytes)) != run.definition.sha256 {
             return Err(Problem::new(
                 ErrorCode::PlanOutdated,
-                format!(
-                    "{} has changed since the plan was made",
-                    wanted.file.display()
-                ),
+                format!("{} has changed since the plan was made", file.display()),
             ));
         }
 
-        (self.report_progress)("sending its file");
         for part in bytes.chunks(PART_BYTES) {
             self.ask_agent::<()>(AgentRequest::Store {
                 run,

@@ -130,6 +130,7 @@ impl SimulatedEngine {
         let job = DesiredJob {
             engine: "mill".parse().unwrap(),
             file: file.path().to_owned(),
+            jar_files: Vec::new(),
             ready_within: 3,
             definition,
         };

@@ -134,6 +134,10 @@ fn generate_secrets(
         secrets.ensure_password(login);
     }
     (session.config.hide_secrets)(secrets.values_to_mask());
+
+    for cluster in [&mut observed.cluster, &mut session.inventory] {
+        cluster.give_passwords_to_apps(&secrets.passwords);
+    }
     Ok(())
 }
 

@@ -50,7 +50,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     };
     let Some(secret) = secrets
         .iter()
-        .find(|secret| secret.service.as_str() == service && secret.name == name)
+        .find(|secret| secret.service.as_str() == service && secret.name == *name)
     else {
         let problem = Problem::new(
             ErrorCode::InvalidArgument,

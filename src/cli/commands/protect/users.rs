@@ -126,9 +126,11 @@ impl UsersContext<'_> {
                     &allowed.write,
                     &allowed.groups,
                     &allowed.transactions,
+                    &allowed.manage,
                 ]
                 .map(|names| Vec::from_iter(names.iter().cloned()).join(" ")),
             );
+            row.push(if allowed.inspect { "yes" } else { "" }.to_owned());
             row.push(
                 found
                     .changes
@@ -138,7 +140,7 @@ impl UsersContext<'_> {
             rows.push(row);
         }
         rows.extend(found.unlisted.iter().map(|login| {
-            [login, "?", "?", "?", "?", "not in the inventory"]
+            [login, "?", "?", "?", "?", "?", "?", "not in the inventory"]
                 .map(str::to_owned)
                 .into()
         }));
@@ -151,7 +153,16 @@ impl UsersContext<'_> {
                 .map_err(output_error);
         }
         out.write_table(
-            &["Login", "Read", "Write", "Groups", "Transactions", "State"],
+            &[
+                "Login",
+                "Read",
+                "Write",
+                "Groups",
+                "Transactions",
+                "Manage",
+                "Inspect",
+                "State",
+            ],
             &rows,
         )
         .map_err(output_error)

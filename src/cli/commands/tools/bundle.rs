@@ -69,7 +69,10 @@ pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -
         .into());
     }
 
-    let requests = package_requests(&opened, &archs, &args.python)?;
+    let BundleContents {
+        requests,
+        from_distribution,
+    } = list_contents(&opened, &archs, &args.python)?;
     let cache = Arc::new(package_cache(global, &opened.dirs));
     let reporters = start_reporting(global, &opened, "bundle", UnreachablePolicy::Ignore);
     if args.arch.is_empty() && has_remote_hosts(&opened) {
@@ -79,6 +82,16 @@ pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -
         );
         let help = "if the hosts differ, name their architectures: `--arch aarch64`, `--arch x86_64,aarch64`";
         let problem = Problem::new(ErrorCode::WrongArchitecture, text);
+        reporters.events.emit_warning(problem.with_help(help));
+    }
+
+    if !from_distribution.is_empty() {
+        let text = format!(
+            "the bundle lacks what only the hosts' distribution has: {}",
+            Vec::from_iter(from_distribution).join(", ")
+        );
+        let help = "install these packages while the hosts can reach their mirrors; `sdtd check` names them";
+        let problem = Problem::new(ErrorCode::PackageNotFound, text);
         reporters.events.emit_warning(problem.with_help(help));
     }
 
@@ -113,16 +126,24 @@ fn has_remote_hosts(opened: &OpenedInventory) -> bool {
     hosts.any(|host| !matches!(host.connection, HostConnection::Local { .. }))
 }
 
-/// Lists the packages for a first deploy on hosts of `archs`. Fails if one comes only from the
-/// Linux distribution.
-fn package_requests(
+#[derive(Default)]
+struct BundleContents {
+    requests: Vec<PackageRequest>,
+    /// The services that have no other source than the Linux distribution.
+    from_distribution: BTreeSet<String>,
+}
+
+/// Lists the packages for a first deploy on hosts of `archs`. Fails if the inventory chooses the
+/// Linux distribution for one that has other sources.
+fn list_contents(
     opened: &OpenedInventory,
     archs: &BTreeSet<CpuArchitecture>,
     python_version: &str,
-) -> Result<Vec<PackageRequest>, CommandFailure> {
+) -> Result<BundleContents, CommandFailure> {
     let catalog = &opened.catalog;
     let release = release_with_python(python_version).unwrap_or_default();
-    let (mut requests, mut problems) = (Vec::new(), Vec::new());
+    let mut contents = BundleContents::default();
+    let mut problems = Vec::new();
     for arch in archs {
         let cluster = &mut opened.loaded.cluster.clone();
         let bare = |name: &sdtd_model::id::HostName| HostFacts {
@@ -145,16 +166,23 @@ fn package_requests(
                     CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
                 })?;
             packages_in_use::remove_incomplete_sources(&mut request, cluster);
-            if request.sources.is_empty() && request.given.is_none() {
-                problems.push(only_in_distribution_problem(&request));
+
+            let package = catalog
+                .service_folder(&service)
+                .and_then(|folder| folder.descriptor.package.as_ref());
+            let mut sources = package.into_iter().flat_map(|package| &package.sources);
+            if !request.sources.is_empty() || request.given.is_some() {
+                contents.requests.push(request);
+            } else if sources.all(|source| source.kind_name() == "distribution") {
+                contents.from_distribution.insert(request.name);
             } else {
-                requests.push(request);
+                problems.push(only_in_distribution_problem(&request));
             }
         }
     }
 
     CommandFailure::if_any(FailureKind::Usage, problems)?;
-    Ok(requests)
+    Ok(contents)
 }
 
 fn only_in_distribution_problem(request: &PackageRequest) -> Problem {

@@ -1,7 +1,8 @@
 //! `sdtd lock-requirements`: resolves an app's Python requirements for the hosts, and writes their
 //! lock file.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
@@ -9,42 +10,39 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::CpuArchitecture;
-use sdtd_packages::wheels::{HostPlatform, lock_requirements};
+use sdtd_packages::wheels::{HostPlatform, LockError, lock_requirements};
 
 use crate::cli::args::global::GlobalArgs;
+use crate::cli::context::user_folders::UserFolders;
 use crate::cli::output::{output_error, print_text};
 use crate::report::{count_noun, print_note, standard_output};
 
 #[derive(Debug, Args)]
 pub struct LockRequirementsArgs {
-    /// A file of requirements for pip, such as api/requirements.txt. The lock file gets the ending `.lock`.
+    /// A requirements.txt, pyproject.toml or uv.lock. The file requirements.lock is written beside it; dev.txt would give dev.lock.
     file: PathBuf,
     /// The architectures of the hosts (x86_64, aarch64, armhf).
     #[arg(long, value_name = "ARCH,…", value_delimiter = ',', default_value = "aarch64,x86_64", value_parser = CpuArchitecture::parse_any)]
     arch: Vec<CpuArchitecture>,
     /// The versions of Python on the hosts: Debian 12 has 3.11, Debian 13 has 3.13.
-    #[arg(
-        long,
-        value_name = "VERSION,…",
-        value_delimiter = ',',
-        default_value = "3.11,3.13"
-    )]
+    #[arg(long, value_name = "VERSION,…", value_delimiter = ',', default_value = "3.11,3.13", value_parser = parse_python_version)]
     python: Vec<String>,
 }
 
 /// Runs `sdtd lock-requirements`. It replaces an existing lock file, and contacts no host.
 ///
 /// # Errors
-/// When a file can't be read or written, or a requirement has no wheel for one of the platforms.
+/// When a file can't be read or written, and one problem for each requirement that can't be
+/// installed on one of the platforms.
 pub(crate) async fn run_lock_requirements_command(
     global: &GlobalArgs,
     args: &LockRequirementsArgs,
 ) -> Result<(), CommandFailure> {
-    let lock_file = args.file.with_extension("lock");
+    let lock_file = lock_file_for(&args.file);
     if !args.file.is_file() || lock_file == args.file {
         let cause = format!("{} is not a file of requirements", args.file.display());
         let problem = Problem::new(ErrorCode::InvalidArgument, cause)
-            .with_help("name a file such as requirements.txt, with one requirement a line");
+            .with_help("name a requirements.txt, pyproject.toml or uv.lock");
         return Err(CommandFailure::new(FailureKind::Usage, problem));
     }
 
@@ -55,34 +53,74 @@ pub(crate) async fn run_lock_requirements_command(
             python_version: python_version.clone(),
         }));
     }
-    let architectures: Vec<String> = args.arch.iter().map(ToString::to_string).collect();
-    let hosts = format!(
-        "Python {} on {}",
-        args.python.join(" and "),
-        architectures.join(" and ")
-    );
-
     if !global.json && !global.quiet {
-        print_note(&format!("resolving {} for {hosts}", args.file.display()));
+        print_note(&format!(
+            "resolving {}; a requirement without a wheel is built, which runs its code on this machine",
+            args.file.display()
+        ));
     }
-    let lines = lock_requirements(&args.file, &platforms).await;
-    let lines = lines.map_err(|error| {
-        let help = "each requirement needs a wheel: allow other versions, or name only your hosts with `--arch` and `--python`";
-        let problem = Problem::new(error.code(), error.to_string()).with_help(help);
-        CommandFailure::new(FailureKind::Failed, problem)
-    })?;
+    let tools = UserFolders::find()?.cache.join("tools");
+    let locked = lock_requirements(&args.file, &platforms, &tools).await;
+    let locked = locked.map_err(lock_failure)?;
 
-    let text = format!("# Written by `sdtd lock-requirements` for {hosts}; do not edit.\n{lines}");
+    let hosts = describe_platforms(&locked.platforms);
+    let mut text = format!("# Written by `sdtd lock-requirements` for {hosts}; do not edit.\n");
+    text.extend(locked.entries.iter().map(|entry| format!("{entry}\n")));
     std::fs::write(&lock_file, text).map_err(|error| {
         let cause = format!("{}: {error}", lock_file.display());
         CommandFailure::from_cause(FailureKind::Failed, ErrorCode::LocalFileFailed, cause)
     })?;
 
-    let count = lines.matches("==").count();
+    let count = locked.entries.len();
+    let wheels = locked.added_wheels.iter();
+    let wheels = Vec::from_iter(wheels.map(|wheel| lock_file.with_file_name(wheel)));
     if global.json {
-        let result = serde_json::json!({ "file": lock_file, "packages": count });
+        let result = serde_json::json!({ "file": lock_file, "packages": count, "wheels": wheels });
         return standard_output().write_json(&result).map_err(output_error);
     }
+    for wheel in wheels {
+        print_text(&format!("{}: added; keep it in git", wheel.display()))?;
+    }
     let packages = count_noun(count, "package");
-    print_text(&format!("{}: {packages} locked", lock_file.display()))
+    print_text(&format!(
+        "{}: {packages} locked for {hosts}",
+        lock_file.display()
+    ))
+}
+
+fn lock_file_for(file: &Path) -> PathBuf {
+    match file.ends_with("pyproject.toml") || file.ends_with("uv.lock") {
+        true => file.with_file_name("requirements.lock"),
+        false => file.with_extension("lock"),
+    }
+}
+
+fn parse_python_version(text: &str) -> Result<String, String> {
+    match text.strip_prefix("3.").map(str::parse::<u8>) {
+        Some(Ok(_)) => Ok(text.to_owned()),
+        _ => Err("write two numbers, such as 3.13".to_owned()),
+    }
+}
+
+fn describe_platforms(platforms: &[HostPlatform]) -> String {
+    let pythons = BTreeSet::from_iter(platforms.iter().map(|one| one.python_version.clone()));
+    let machines = BTreeSet::from_iter(platforms.iter().map(|one| one.arch.to_string()));
+    format!(
+        "Python {} on {}",
+        Vec::from_iter(pythons).join(" and "),
+        Vec::from_iter(machines).join(" and ")
+    )
+}
+
+fn lock_failure(error: LockError) -> CommandFailure {
+    let problems = match error {
+        LockError::Machine(error) => vec![Problem::new(error.code(), error.to_string())],
+        LockError::Requirements(faults) => faults
+            .into_iter()
+            .map(|fault| {
+                Problem::new(ErrorCode::PackageNotFound, fault.cause).with_help(fault.help)
+            })
+            .collect(),
+    };
+    CommandFailure::of_problems(FailureKind::Failed, problems)
 }

@@ -1,0 +1,433 @@
+//! Writes the lock file of an app's Python requirements.
+//!
+//! 1. uv resolves for all platforms at once, so a package can have one version for each Python.
+//! 2. Each package must have a wheel for each platform that needs it. One that has only source
+//!    code is built, and kept in the app's folder `wheels` if it is pure Python.
+//! 3. All requirements that are at fault are reported together. uv stops at the first, so after a
+//!    failure each is tried alone.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use pep508_rs::pep440_rs::VersionSpecifiers;
+use serde::Deserialize;
+use sha2::{Digest, Sha256};
+use tracing::debug;
+
+use sdtd_model::digest::to_hex;
+
+use super::uv::{PackageFile, ResolvedPackage, Uv};
+use super::{HostPlatform, logical_lines};
+use crate::PackageError;
+use crate::pip::run_pip;
+
+/// The folder beside the requirements that has the user's own wheels, and those built here.
+const WHEELS_FOLDER: &str = "wheels";
+
+/// Compiled packages that tutorials name, each with one that does the same and has wheels.
+const SUBSTITUTES: [(&str, &str); 3] = [
+    ("psycopg2", "psycopg2-binary"),
+    ("mysqlclient", "PyMySQL"),
+    ("uwsgi", "gunicorn"),
+];
+
+/// Requirements with their versions and hashes.
+#[derive(Debug, Default)]
+pub struct LockedRequirements {
+    /// One requirement of pip for each package, with line breaks between its hashes.
+    pub entries: Vec<String>,
+    /// The platforms that it is for: those asked for, if the project's `requires-python` allows.
+    pub platforms: Vec<HostPlatform>,
+    /// The wheels that were added to the folder `wheels`.
+    pub added_wheels: Vec<PathBuf>,
+}
+
+/// Why one requirement can't be installed on the hosts.
+#[derive(Debug)]
+pub struct RequirementFault {
+    /// The requirement and what is wrong with it.
+    pub cause: String,
+    /// What the user can do.
+    pub help: String,
+}
+
+/// Why requirements could not be locked.
+#[derive(Debug)]
+pub enum LockError {
+    /// These requirements are at fault; there is at least one.
+    Requirements(Vec<RequirementFault>),
+    /// A file or a tool of this machine is.
+    Machine(PackageError),
+}
+
+impl From<PackageError> for LockError {
+    fn from(error: PackageError) -> Self {
+        Self::Machine(error)
+    }
+}
+
+/// The table `project` of a `pyproject.toml`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct Project {
+    dependencies: Vec<String>,
+    requires_python: Option<VersionSpecifiers>,
+}
+
+/// Resolves a `requirements.txt`, `pyproject.toml` or `uv.lock` for these platforms. `tools` is the
+/// folder in which uv is kept.
+///
+/// It runs the build scripts of requirements that have no wheel, as `pip install` does.
+///
+/// # Errors
+/// Each requirement that has no version or no wheel for one of the platforms; or pip or uv can't be
+/// run.
+pub async fn lock_requirements(
+    file: &Path,
+    platforms: &[HostPlatform],
+    tools: &Path,
+) -> Result<LockedRequirements, LockError> {
+    let file = std::path::absolute(file).map_err(PackageError::io(file))?;
+    let folder = file.parent().unwrap_or(&file);
+    let is_project = file.ends_with("pyproject.toml") || file.ends_with("uv.lock");
+    let uv_lock = find_uv_lock(folder).filter(|_| is_project);
+    let project = match is_project {
+        true => read_project(&folder.join("pyproject.toml"), uv_lock.as_deref())?,
+        false => Project {
+            dependencies: logical_lines(&read_text(&file)?),
+            requires_python: None,
+        },
+    };
+
+    let mut locker = Locker {
+        uv: Uv::install(tools, folder).await?,
+        folder,
+        locked: LockedRequirements {
+            platforms: supported_platforms(&project, platforms)?,
+            ..LockedRequirements::default()
+        },
+        faults: Vec::new(),
+    };
+    let resolved = match uv_lock.is_some() {
+        true => locker.export_lock().await,
+        false => locker.compile(&file.to_string_lossy(), "").await,
+    };
+    let packages = match resolved {
+        Ok(packages) => packages,
+        Err(reason) => locker.set_aside_faulty(&project.dependencies, reason).await,
+    };
+
+    for package in &packages {
+        locker.lock_package(package).await?;
+    }
+    match locker.faults.is_empty() {
+        true => Ok(locker.locked),
+        false => Err(LockError::Requirements(locker.faults)),
+    }
+}
+
+struct Locker<'a> {
+    uv: Uv,
+    folder: &'a Path,
+    locked: LockedRequirements,
+    faults: Vec<RequirementFault>,
+}
+
+impl Locker<'_> {
+    /// Takes the versions of `uv.lock` as they are.
+    async fn export_lock(&self) -> Result<Vec<ResolvedPackage>, String> {
+        let arguments = [
+            "export",
+            "--frozen",
+            "--no-default-groups",
+            "--no-emit-project",
+        ];
+        self.uv.resolve(&arguments.map(str::to_owned), "").await
+    }
+
+    /// Resolves a file; `-` stands for `input`.
+    async fn compile(&self, file: &str, input: &str) -> Result<Vec<ResolvedPackage>, String> {
+        let oldest = self.locked.platforms.iter().map(HostPlatform::python_minor);
+        let mut arguments = Vec::from(["pip", "compile", "--universal", file].map(str::to_owned));
+        arguments.push(format!("--python-version=3.{}", oldest.min().unwrap_or(0)));
+        if self.folder.join(WHEELS_FOLDER).is_dir() {
+            arguments.push(format!("--find-links={WHEELS_FOLDER}"));
+        }
+        self.uv.resolve(&arguments, input).await
+    }
+
+    /// Notes each requirement that fails alone, and resolves the others. `reason` is why they
+    /// failed together.
+    async fn set_aside_faulty(&mut self, lines: &[String], reason: String) -> Vec<ResolvedPackage> {
+        let (options, requirements): (Vec<&str>, Vec<&str>) = lines
+            .iter()
+            .map(String::as_str)
+            .partition(|line| line.starts_with("--") || line.starts_with("-i "));
+        let options = options.join("\n");
+
+        let mut good = options.clone();
+        for line in requirements {
+            match self.compile("-", &format!("{options}\n{line}")).await {
+                Ok(_) => good += &format!("\n{line}"),
+                Err(reason) => self.faults.push(unresolved_fault(Some(line), &reason)),
+            }
+        }
+
+        let rest = match self.faults.is_empty() {
+            true => Err(reason),
+            false => self.compile("-", &good).await,
+        };
+        rest.unwrap_or_else(|reason| {
+            self.faults.push(unresolved_fault(None, &reason));
+            Vec::new()
+        })
+    }
+
+    /// Adds a package's entry, or its fault. One that no platform needs is left out.
+    async fn lock_package(&mut self, package: &ResolvedPackage) -> Result<(), PackageError> {
+        let mut needing = Vec::new();
+        for platform in &self.locked.platforms {
+            let marker = package.marker.as_deref();
+            let is_needed = marker.map_or(Ok(true), |marker| platform.satisfies(marker));
+            if is_needed.map_err(|why| PackageError::Tool { why })? {
+                needing.push(platform.clone());
+            }
+        }
+        if needing.is_empty() {
+            return Ok(());
+        }
+
+        let mut version = package.version.clone().unwrap_or_default();
+        let made;
+        let mut wheels = package.wheels.as_slice();
+        if has_only_source(package) {
+            let Some(wheel) = self.make_wheel(package, &needing).await? else {
+                return Ok(());
+            };
+            let in_name = wheel.file_name().split('-').nth(1);
+            in_name.unwrap_or_default().clone_into(&mut version);
+            made = [wheel];
+            wheels = &made;
+        }
+
+        let mut lacking = needing.clone();
+        lacking.retain(|platform| !wheels.iter().any(|w| platform.accepts_wheel(w.file_name())));
+        if !lacking.is_empty() {
+            let fault = missing_wheel_fault(package, &lacking, &self.locked.platforms);
+            self.faults.push(fault);
+            return Ok(());
+        }
+
+        let mut entry = format!("{}=={version}", package.name);
+        if let Some(marker) = &package.marker
+            && needing.len() < self.locked.platforms.len()
+        {
+            entry += &format!(" ; {marker}");
+        }
+        // With the wheels for other versions of Python, the lock outlives an upgrade of the hosts.
+        for wheel in wheels {
+            if needing.iter().any(|p| p.has_machine_for(wheel.file_name())) {
+                entry += &format!(" \\\n    --hash=sha256:{}", self.hash_of(wheel)?);
+            }
+        }
+        self.locked.entries.push(entry);
+        Ok(())
+    }
+
+    /// Has pip build or fetch a package's wheel, and keeps it in the app's folder. Returns `None`
+    /// after it has noted a fault.
+    async fn make_wheel(
+        &mut self,
+        package: &ResolvedPackage,
+        needing: &[HostPlatform],
+    ) -> Result<Option<PackageFile>, PackageError> {
+        let work = tempfile::tempdir().map_err(PackageError::io(&std::env::temp_dir()))?;
+        let source = source_of(package, self.folder);
+        let mut arguments = ["wheel", "--no-deps", "--ignore-requires-python", &source]
+            .map(str::to_owned)
+            .to_vec();
+        arguments.push(format!("--wheel-dir={}", work.path().display()));
+        if let Err(error) = run_pip(&arguments, self.folder).await {
+            self.faults.push(RequirementFault {
+                cause: format!(
+                    "{} has no wheel, and its build failed: {error}",
+                    package.name
+                ),
+                help: format!("`pip3 wheel --no-deps '{source}'` shows why"),
+            });
+            return Ok(None);
+        }
+
+        let mut files = fs::read_dir(work.path()).map_err(PackageError::io(work.path()))?;
+        let built = files.find_map(Result::ok).map(|entry| entry.path());
+        let built = built.unwrap_or_default();
+        let name = built.file_name().unwrap_or_default().to_string_lossy();
+        // What is compiled here needs this machine's libraries, whatever its tags say.
+        if !name.ends_with("-any.whl") && !source.ends_with(".whl") {
+            let fault = missing_wheel_fault(package, needing, &self.locked.platforms);
+            self.faults.push(fault);
+            return Ok(None);
+        }
+
+        let folder = self.folder.join(WHEELS_FOLDER);
+        let kept = folder.join(&*name);
+        let bytes = fs::read(&built).map_err(PackageError::io(&built))?;
+        fs::create_dir_all(&folder).map_err(PackageError::io(&folder))?;
+        fs::write(&kept, bytes).map_err(PackageError::io(&kept))?;
+        let path = Path::new(WHEELS_FOLDER).join(&*name);
+        self.locked.added_wheels.push(path.clone());
+        Ok(Some(PackageFile {
+            url: None,
+            path: Some(path.to_string_lossy().into_owned()),
+            hashes: Default::default(),
+        }))
+    }
+
+    /// Returns the SHA-256 that the index gives for a wheel, or that of a local one.
+    fn hash_of(&self, wheel: &PackageFile) -> Result<String, PackageError> {
+        if let Some(hash) = wheel.hashes.get("sha256") {
+            return Ok(hash.clone());
+        }
+        let path = self
+            .folder
+            .join(wheel.location().trim_start_matches("file://"));
+        let bytes = fs::read(&path).map_err(PackageError::io(&path))?;
+        Ok(to_hex(&Sha256::digest(bytes)))
+    }
+}
+
+/// Whether no index has a wheel of a package for Python 3. One with wheels for other platforms only
+/// is compiled, so a build here would not help.
+fn has_only_source(package: &ResolvedPackage) -> bool {
+    let mut wheels = package.wheels.iter();
+    wheels.all(|wheel| wheel.file_name().ends_with("-py2-none-any.whl"))
+}
+
+/// Returns the argument by which pip finds exactly what uv has chosen.
+fn source_of(package: &ResolvedPackage, folder: &Path) -> String {
+    if let Some(repository) = &package.vcs {
+        let inside = repository.subdirectory.as_ref();
+        let inside = inside.map_or(String::new(), |path| format!("#subdirectory={path}"));
+        return format!("git+{}@{}{inside}", repository.url, repository.commit_id);
+    }
+    match package.archive.as_ref().or(package.directory.as_ref()) {
+        Some(PackageFile { url: Some(url), .. }) => url.clone(),
+        Some(local) => folder.join(local.location()).display().to_string(),
+        None => describe_package(package),
+    }
+}
+
+fn describe_package(package: &ResolvedPackage) -> String {
+    match &package.version {
+        Some(version) => format!("{}=={version}", package.name),
+        None => package.name.clone(),
+    }
+}
+
+fn unresolved_fault(line: Option<&str>, reason: &str) -> RequirementFault {
+    let cause = match line {
+        Some(line) => format!("`{line}` can't be resolved: {reason}"),
+        None => format!("the requirements can't be resolved: {reason}"),
+    };
+    let help = if reason.contains("requested Python version") {
+        "if all hosts have a newer Python, name it: `--python 3.13` is Debian 13's. Or allow an older version"
+    } else if reason.contains("Failed to fetch") {
+        "check this machine's network, and run the command again"
+    } else if reason.contains("unsatisfiable") {
+        "correct the name, or allow other versions"
+    } else {
+        "write one requirement a line, such as `flask==3.1.0`. With Poetry or Pipenv, export a requirements.txt first"
+    };
+    let help = help.to_owned();
+    RequirementFault { cause, help }
+}
+
+fn missing_wheel_fault(
+    package: &ResolvedPackage,
+    lacking: &[HostPlatform],
+    all: &[HostPlatform],
+) -> RequirementFault {
+    let pythons = BTreeSet::from_iter(lacking.iter().map(|p| p.python_version.clone()));
+    let machines = BTreeSet::from_iter(lacking.iter().map(|p| p.arch.to_string()));
+    let cause = format!(
+        "{} is compiled, and has no wheel for Python {} on {}",
+        describe_package(package),
+        Vec::from_iter(pythons).join(" or "),
+        Vec::from_iter(machines).join(" or ")
+    );
+
+    let substitute = SUBSTITUTES.iter().find(|(name, _)| *name == package.name);
+    let help = match substitute {
+        Some((_, other)) => format!("write `{other}` instead"),
+        None if lacking.len() < all.len() => {
+            "allow a newer version, or name only your hosts with `--python` and `--arch`".to_owned()
+        }
+        None => format!(
+            "allow a newer version, or remove it if the app does not need it on Linux. Or run `pip3 wheel {}` on a machine like the hosts, and put the file into the folder `{WHEELS_FOLDER}` beside the requirements",
+            package.name
+        ),
+    };
+    RequirementFault { cause, help }
+}
+
+fn supported_platforms(
+    project: &Project,
+    platforms: &[HostPlatform],
+) -> Result<Vec<HostPlatform>, LockError> {
+    let mut supported = platforms.to_vec();
+    let Some(versions) = &project.requires_python else {
+        return Ok(supported);
+    };
+    supported.retain(|platform| platform.has_python_in(versions));
+    if supported.is_empty() {
+        return Err(LockError::Requirements(vec![RequirementFault {
+            cause: format!("the project needs Python {versions}, which the hosts don't have"),
+            help: "change `requires-python` in pyproject.toml, or name the hosts' version with `--python`".to_owned(),
+        }]));
+    }
+    Ok(supported)
+}
+
+/// Returns the `uv.lock` of a project's folder, or that of the workspace around it.
+fn find_uv_lock(folder: &Path) -> Option<PathBuf> {
+    let roots = folder.ancestors().filter(|above| {
+        let project = fs::read_to_string(above.join("pyproject.toml"));
+        *above == folder || project.is_ok_and(|text| text.contains("[tool.uv.workspace]"))
+    });
+    roots
+        .map(|root| root.join("uv.lock"))
+        .find(|lock| lock.exists())
+}
+
+/// A file that is no valid TOML counts as empty: uv reports it, with the line.
+fn read_project(file: &Path, uv_lock: Option<&Path>) -> Result<Project, PackageError> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Tables {
+        project: Project,
+    }
+
+    let tables = toml::from_str::<Tables>(&read_text(file)?);
+    let tables = tables.inspect_err(|error| debug!(%error, "could not read pyproject.toml"));
+    let mut project = tables.unwrap_or_default().project;
+
+    // The lock has it for the whole workspace, whose root may be no project.
+    if let Some(lock) = uv_lock
+        && let Ok(locked) = toml::from_str::<Project>(&read_text(lock)?)
+    {
+        project.requires_python = locked.requires_python;
+    }
+    Ok(project)
+}
+
+/// Reads UTF-8, or the UTF-16 that `pip freeze >` writes in PowerShell.
+fn read_text(file: &Path) -> Result<String, PackageError> {
+    let bytes = fs::read(file).map_err(PackageError::io(file))?;
+    let Some(wide) = bytes.strip_prefix(&[0xff, 0xfe]) else {
+        return Ok(String::from_utf8_lossy(&bytes).replace('\u{feff}', ""));
+    };
+    let (pairs, _) = wide.as_chunks();
+    let units: Vec<u16> = pairs.iter().copied().map(u16::from_le_bytes).collect();
+    Ok(String::from_utf16_lossy(&units))
+}

@@ -1,0 +1,160 @@
+//! Python requirements for hosts: resolved into a lock file by `uv`, and installed from it by the
+//! operator's own `pip`.
+//!
+//! 1. Markers and tags are decided for the hosts, never for this machine (`platform.rs`).
+//! 2. A deploy installs only wheels, so it runs no code of a requirement here.
+//! 3. A requirement without a wheel is built once, while it is locked, and kept as a file of the
+//!    app (`lock.rs`).
+
+mod lock;
+mod platform;
+mod uv;
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use super::pip::run_pip;
+use super::{CpuArchitecture, PackageError, WheelSet};
+
+pub use lock::{LockError, LockedRequirements, RequirementFault, lock_requirements};
+pub use platform::{HostPlatform, USUAL_PYTHON};
+
+/// Installs the wheels of a lock file below `tree`; fails if one is missing or has another hash.
+/// The lock file is written beside `tree`.
+pub(crate) async fn install_wheels(
+    wheels: &WheelSet,
+    arch: CpuArchitecture,
+    tree: &Path,
+) -> Result<(), PackageError> {
+    let platform = HostPlatform {
+        arch,
+        python_version: wheels.python_version.clone(),
+    };
+    let requirements = requirements_for_platform(&wheels.lock, &platform)
+        .map_err(|why| PackageError::Refused { why })?;
+
+    let target = tree.join(&wheels.into);
+    let lock = tree.with_file_name("requirements.txt");
+    fs::create_dir_all(&target).map_err(PackageError::io(&target))?;
+    fs::write(&lock, requirements).map_err(PackageError::io(&lock))?;
+
+    let mut common = platform.pip_arguments();
+    common.extend(["--no-deps", "--require-hashes"].map(str::to_owned));
+    common.push(format!("--requirement={}", lock.display()));
+    let downloads = tree.with_file_name("wheels");
+
+    let mut download = vec![
+        "download".to_owned(),
+        format!("--dest={}", downloads.display()),
+    ];
+    for folder in &wheels.local_folders {
+        download.push(format!("--find-links={}", folder.display()));
+    }
+    run_pip(&[download, common.clone()].concat(), Path::new(".")).await?;
+
+    // `download` has compared `Requires-Python` with the hosts' version. `install` would compare it
+    // with this machine's.
+    let options = [
+        "install",
+        "--ignore-requires-python",
+        "--no-index",
+        "--no-compile",
+    ];
+    let mut install = options.map(str::to_owned).to_vec();
+    install.push(format!("--find-links={}", downloads.display()));
+    install.push(format!("--target={}", target.display()));
+    run_pip(&[install, common].concat(), Path::new(".")).await?;
+
+    let scripts = target.join("bin");
+    use_hosts_interpreter(&scripts).map_err(PackageError::io(&scripts))
+}
+
+/// Returns the lines of a lock file whose markers hold on a platform, without these markers: pip
+/// would decide them for its own Python.
+fn requirements_for_platform(lock: &str, platform: &HostPlatform) -> Result<String, String> {
+    let mut kept = String::new();
+    for line in logical_lines(lock) {
+        let Some((requirement, rest)) = line.split_once(';') else {
+            kept += &format!("{line}\n");
+            continue;
+        };
+        let (marker, hashes) = rest.split_at(rest.find("--hash").unwrap_or(rest.len()));
+        if platform.satisfies(marker)? {
+            kept += &format!("{requirement} {hashes}\n");
+        }
+    }
+    Ok(kept)
+}
+
+/// Splits a file of requirements as pip does: continued lines are joined, comments are dropped.
+fn logical_lines(text: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for line in text.replace("\r\n", "\n").replace("\\\n", " ").lines() {
+        let line = line.split(" #").next().unwrap_or_default().trim();
+        if !line.is_empty() && !line.starts_with('#') {
+            lines.push(line.to_owned());
+        }
+    }
+    lines
+}
+
+/// pip writes this machine's Python into the `#!` line of each script, which hosts don't have.
+fn use_hosts_interpreter(folder: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(folder).into_iter().flatten() {
+        let path = entry?.path();
+        // A file that is no text is no script.
+        let text = fs::read_to_string(&path).unwrap_or_default();
+        if let Some((first_line, rest)) = text.split_once('\n')
+            && first_line.starts_with("#!")
+            && first_line.contains("python")
+        {
+            fs::write(&path, format!("#!/usr/bin/python3\n{rest}"))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names_for(lock: &str, arch: CpuArchitecture, python: &str) -> Vec<String> {
+        let platform = HostPlatform {
+            arch,
+            python_version: python.to_owned(),
+        };
+        let text = requirements_for_platform(lock, &platform).unwrap();
+        assert!(!text.contains(';'), "{text}");
+        assert!(text.lines().all(|line| line.ends_with("sha256:aa")));
+        text.lines().map(|line| line[..1].to_owned()).collect()
+    }
+
+    #[test]
+    fn markers_are_decided_for_the_hosts() {
+        let lock = "# a comment; no marker\n\
+            a==1 --hash=sha256:aa\n\
+            b==1 ; python_full_version < '3.11.3' \\\n    --hash=sha256:aa\n    # via a\n\
+            c==1 ; platform_machine == 'armv7l' --hash=sha256:aa\n\
+            d==1 ; sys_platform == 'win32' --hash=sha256:aa\n";
+        assert_eq!(
+            names_for(lock, CpuArchitecture::Aarch64, "3.11"),
+            ["a", "b"]
+        );
+        assert_eq!(names_for(lock, CpuArchitecture::Armhf, "3.13"), ["a", "c"]);
+    }
+
+    #[test]
+    fn scripts_get_the_interpreter_of_the_hosts() {
+        let folder = tempfile::tempdir().unwrap();
+        let (script, other) = (folder.path().join("a"), folder.path().join("b"));
+        fs::write(&script, "#!/home/me/venv/bin/python3.12\nmain()\n").unwrap();
+        fs::write(&other, "#!/bin/sh\npython3\n").unwrap();
+        use_hosts_interpreter(folder.path()).unwrap();
+        let texts = [script, other].map(|path| fs::read_to_string(path).unwrap());
+        assert_eq!(
+            texts,
+            ["#!/usr/bin/python3\nmain()\n", "#!/bin/sh\npython3\n"]
+        );
+    }
+}
