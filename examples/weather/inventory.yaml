@@ -70,7 +70,7 @@ apps:
     run: python3 create_tables.py
     on: [pi5]
     runs: once
-    env: { DATABASE_URL: "${postgresql.primary}", CASSANDRA: "${cassandra.hosts}" }
+    env: { DATABASE_URL: "${postgresql.servers}", CASSANDRA: "${cassandra.hosts}" }
 
   history:
     from: ./collector
@@ -118,7 +118,7 @@ apps:
     env:
       SPARK_SUBMIT: "${spark.submit}"
       RAW_ZONE: "${hdfs.url}/spark/weather/raw"
-      DATABASE_URL: "${postgresql.primary}"
+      DATABASE_URL: "${postgresql.servers}"
 
   api:
     from: ./api
@@ -132,7 +132,7 @@ apps:
     needs: [schema]
     env:
       KAFKA: "${kafka.bootstrap}"
-      DATABASE_URL: "${postgresql.primary}"
+      DATABASE_URL: "${postgresql.servers}"
       CASSANDRA: "${cassandra.hosts}"
       INFLUXDB: "${influxdb.url}"
       INFLUXDB_SERVERS: "${influxdb.servers}"

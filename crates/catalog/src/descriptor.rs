@@ -740,24 +740,25 @@ impl SettingSpec {
     }
 }
 
-/// A value of a service that apps can refer to: its *template*, or that with further keys.
+/// A value of a service that apps can refer to: its *template*, or a map with the template as
+/// `value`. A template can include another: `references/<service>.<name>`.
+///
+/// `needs` lists further services that an app with this reference needs. `for_each` names a `map`
+/// setting: an app can then write `${<service>.<entry>.<name>}` too, and the template reads the
+/// entry's name as `entry`, which is otherwise empty.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, deny_unknown_fields)]
 pub enum ReferenceSpec {
     /// The *template* of the value.
     Template(String),
-    /// The template, with what else it takes.
+    /// A key of the map.
     Detailed {
-        /// The *template* of the value. It can include another: `references/<service>.<name>`.
-        /// For services whose references have one of the other keys.
+        /// The *template* of the value. For services whose references have one of the other keys.
         value: String,
-        /// Further services that an app with this reference needs. For services that are reached
-        /// through another.
+        /// Further services. For services that are reached through another.
         #[serde(default)]
         needs: Vec<ServiceName>,
-        /// A `map` setting. An app can then write `${<service>.<entry>.<name>}` too, and the
-        /// template reads the entry's name as `entry`, which is otherwise empty. For services
-        /// with several databases or the like.
+        /// A `map` setting. For services with several databases or the like.
         #[serde(default)]
         for_each: Option<String>,
     },
