@@ -14,6 +14,7 @@ use sdtd_catalog::{CatalogError, DESCRIPTOR_FILE, RoleSpec, ServiceDescriptor};
 use sdtd_inventory::yaml_tree::SourceSpan;
 use sdtd_inventory::{COMMON_SERVICE_KEYS, Finding, TOPIC_KEYS_FILE};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_packages::JarLockFile;
 use sdtd_plan::hosts::paths::is_hook_path;
 
 use super::descriptor_shape::{DescriptorEntry, suggest_name};
@@ -111,6 +112,7 @@ fn allowed_names<'a>(
         "Probe.exec.hook"
         | "InitStepSpec.hook"
         | "JobEngineSpec.agent"
+        | "ConnectorEngineSpec.agent"
         | "BackupSpec.hook"
         | "ServiceDescriptor.delete_hook"
         | "RoleSpec.readdress_hook"
@@ -140,6 +142,7 @@ fn allowed_names<'a>(
         ),
         "PackageSpec.chosen_by"
         | "ServiceDescriptor.floating_address"
+        | "ServiceLoginSpec.password"
         | "InstanceNumberRule.first_setting" => (
             "setting",
             descriptor.settings.keys().map(String::as_str).collect(),
@@ -161,6 +164,10 @@ fn allowed_names<'a>(
                 "other service",
                 services.map(|(name, _)| name.as_str()).collect(),
             )
+        }
+        "ScalingSpec.needs" => {
+            let needs = descriptor.needs.iter().map(|need| need.service().as_str());
+            ("needed service", needs.collect())
         }
         "ExternalStateSpec.in" => {
             let services = check.catalog.iter();
@@ -284,6 +291,10 @@ fn find_mistake_in_value(
         "ProcessSpec.reload_signal" if roles.iter().any(|role| !role.run.reload.is_empty()) => (
             "is never sent, since there is a command `reload`",
             "remove one of the two",
+        ),
+        "ServiceDescriptor.uses" if check.catalog.reference_spec(text).is_none() => (
+            "is not a reference of any service",
+            "write `<service>.<name>`; docs/apps.md lists the references",
         ),
         "ProcessSpec.capabilities" if !text.starts_with("CAP_") => (
             "is not a Linux capability",
@@ -435,7 +446,7 @@ fn find_mistake_in_setting(
         (SettingKind::Boolean, value) => value.is_boolean(),
         (SettingKind::List, value) => value.is_array(),
         (SettingKind::Map, value) => value.is_object(),
-        (SettingKind::Folder, _) => false,
+        (SettingKind::Folder | SettingKind::Jars, _) => false,
         (_, Json::String(text)) => setting.one_of.is_empty() || setting.one_of.contains(text),
         _ => false,
     };
@@ -515,6 +526,30 @@ fn unknown_name_error(noun: &str, name: &str, known: &[&str], span: SourceSpan) 
 
 fn value_error(span: SourceSpan, cause: impl Into<String>, help: &str) -> Finding {
     Finding::error(ErrorCode::DescriptorKeyInvalid, span, cause).with_help(help)
+}
+
+/// Reports the first malformed line of each lock file of jars, also of versions that no case has.
+pub(super) fn check_jar_locks(check: &mut FolderCheck<'_>) {
+    let folder = check.folder;
+    let packages = folder.descriptor.package.iter();
+    for source in packages.flat_map(|package| &package.sources) {
+        let PackageSourceSpec::Maven { lock, .. } = source else {
+            continue;
+        };
+        let beginning = lock.split('{').next().unwrap_or_default();
+        let ending = lock.rsplit('}').next().unwrap_or_default();
+
+        for (path, text) in folder.text_files() {
+            if path.starts_with(beginning)
+                && path.ends_with(ending)
+                && let Err(error) = JarLockFile::parse(text)
+            {
+                let help = "list the wanted jars in a file NAME.roots, and run `sdtd lock-requirements` on it";
+                let span = check.line_span(path, error.line);
+                check.report(path, value_error(span, error.why, help));
+            }
+        }
+    }
 }
 
 /// Warns of files that neither the descriptor nor another file mentions. Cases, packages, documents

@@ -91,6 +91,7 @@ pub fn check_service_folder(
         findings: [].into(),
     };
     descriptor_rules::check_descriptor(&mut check, built_in);
+    descriptor_rules::check_jar_locks(&mut check);
     template_checks::check_templates(&mut check);
     script_checks::check_hooks(&mut check);
     descriptor_rules::report_unused_files(&mut check);

@@ -1,13 +1,15 @@
-//! Turns the form of an action into a command line. Only names that the cluster has get into it.
+//! Turns the form of an action into a command line. No field can become an option or a file.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::cluster_state::ClusterState;
 
 /// The actions that the page offers.
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum ActionKind {
+    #[default]
     Start,
     Stop,
     Restart,
@@ -16,21 +18,31 @@ enum ActionKind {
     Replicate,
     Replace,
     Drill,
+    Create,
+    Delete,
+    Send,
+    Reset,
 }
 
 /// The fields of an action's form.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 pub(super) struct ActionForm {
     kind: ActionKind,
-    /// The service, instance, role, topic, host or drill.
+    /// The service, instance, role, topic, group, host or drill.
     #[serde(default)]
     target: String,
-    /// The number of members or replicas.
+    /// The number of members, replicas or partitions.
     #[serde(default)]
     count: u16,
     /// The host that takes over from a dead one; empty for the same host with a new disk.
     #[serde(default)]
     replacement: String,
+    /// The key of a message; empty for none.
+    #[serde(default)]
+    key: String,
+    /// The value of a message, or the position to which a group is reset.
+    #[serde(default)]
+    value: String,
 }
 
 /// The names that the forms of actions offer.
@@ -40,6 +52,7 @@ pub(super) struct ActionChoices {
     selections: Vec<String>,
     roles: Vec<String>,
     topics: Vec<String>,
+    groups: Vec<String>,
     hosts: Vec<String>,
     /// The title of each drill, by its name.
     drills: indexmap::IndexMap<String, String>,
@@ -73,6 +86,7 @@ impl ActionChoices {
             selections: services.chain(instances).collect(),
             roles: connection.scalable_roles.clone(),
             topics: topics.map(|topic| topic.name.clone()).collect(),
+            groups: Vec::from_iter(state.snapshot.groups.iter().map(|one| one.name.clone())),
             hosts: connection
                 .diagram
                 .hosts
@@ -89,53 +103,63 @@ impl ActionChoices {
 }
 
 impl ActionForm {
-    /// Returns the sdtd arguments that run this action; `None` if a name is not in `choices`, or
-    /// looks like an option.
-    pub fn to_arguments(&self, choices: &ActionChoices) -> Option<Vec<String>> {
-        let Self {
-            target,
-            count,
-            replacement,
-            ..
-        } = self;
-        let (is_known, line) = match self.kind {
-            ActionKind::Start => (
-                choices.selections.contains(target),
-                format!("start --only {target}"),
-            ),
-            ActionKind::Stop => (
-                choices.selections.contains(target),
-                format!("stop --only {target}"),
-            ),
-            ActionKind::Restart => (
-                choices.selections.contains(target),
-                format!("restart --only {target}"),
-            ),
-            ActionKind::Scale => (
-                choices.roles.contains(target),
-                format!("scale --role {target}={count}"),
-            ),
-            ActionKind::Rebalance => (true, "rebalance".to_owned()),
-            ActionKind::Replicate => (
-                choices.topics.contains(target),
-                format!("topics alter {target} --replication {count}"),
-            ),
-            ActionKind::Replace if replacement.is_empty() => {
-                (choices.hosts.contains(target), format!("replace {target}"))
+    /// Returns the sdtd arguments that run this action.
+    ///
+    /// # Errors
+    /// The reason if a name is not in `choices`, or looks like an option.
+    pub fn to_arguments(&self, choices: &ActionChoices) -> Result<Vec<String>, &'static str> {
+        let target = &self.target;
+        let is_known = match self.kind {
+            ActionKind::Start | ActionKind::Stop | ActionKind::Restart => {
+                choices.selections.contains(target)
             }
-            ActionKind::Replace => (
-                choices.hosts.contains(target) && choices.hosts.contains(replacement),
-                format!("replace {target} --with {replacement}"),
-            ),
-            ActionKind::Drill => (
-                choices.drills.contains_key(target),
-                format!("drill run {target}"),
-            ),
+            ActionKind::Scale => choices.roles.contains(target),
+            ActionKind::Replicate | ActionKind::Delete | ActionKind::Send => {
+                choices.topics.contains(target)
+            }
+            ActionKind::Replace => {
+                choices.hosts.contains(target)
+                    && (self.replacement.is_empty() || choices.hosts.contains(&self.replacement))
+            }
+            ActionKind::Reset => choices.groups.contains(target),
+            ActionKind::Drill => choices.drills.contains_key(target),
+            ActionKind::Rebalance | ActionKind::Create => true,
         };
 
+        if !is_known {
+            return Err("the cluster has no such name; reload the page");
+        }
         // Any client can create a topic whose name looks like an option, such as `--yes`.
-        let is_plain_word = !target.starts_with('-') && !target.contains(' ');
-        (is_known && is_plain_word).then(|| line.split(' ').map(str::to_owned).collect())
+        if target.starts_with('-') {
+            return Err("a name that begins with `-` needs the command line");
+        }
+        Ok(self.command_words())
+    }
+
+    fn command_words(&self) -> Vec<String> {
+        let target = self.target.as_str();
+        let count = &self.count.to_string();
+        let role_count = &format!("{target}={count}");
+        let position = &format!("--to={}", self.value);
+        let key = Some(&self.key).filter(|key| !key.is_empty());
+        let message = &json!({ "key": key, "value": self.value.replace("\r\n", "\n") }).to_string();
+
+        let words: &[&str] = match self.kind {
+            ActionKind::Start => &["start", "--only", target],
+            ActionKind::Stop => &["stop", "--only", target],
+            ActionKind::Restart => &["restart", "--only", target],
+            ActionKind::Scale => &["scale", "--role", role_count],
+            ActionKind::Rebalance => &["rebalance"],
+            ActionKind::Replicate => &["topics", "alter", target, "--replication", count],
+            ActionKind::Replace if self.replacement.is_empty() => &["replace", target],
+            ActionKind::Replace => &["replace", target, "--with", &self.replacement],
+            ActionKind::Drill => &["drill", "run", target],
+            ActionKind::Create => &["topics", "create", target, "--partitions", count],
+            ActionKind::Delete => &["topics", "delete", target],
+            ActionKind::Send => &["produce", target, "--format", "json", message],
+            ActionKind::Reset => &["groups", "reset", target, position],
+        };
+        words.iter().map(|word| (*word).to_owned()).collect()
     }
 }
 
@@ -147,6 +171,7 @@ mod tests {
     fn only_known_names_become_arguments() {
         let choices = ActionChoices {
             topics: vec!["clicks".to_owned(), "--yes".to_owned()],
+            groups: vec!["g".to_owned()],
             hosts: vec!["a".to_owned(), "b".to_owned()],
             ..ActionChoices::default()
         };
@@ -160,6 +185,20 @@ mod tests {
             (ActionKind::Replicate, "--yes", "", None),
             (ActionKind::Replace, "a", "b", Some("replace a --with b")),
             (ActionKind::Replace, "a", "b --yes", None),
+            (ActionKind::Create, "--yes", "", None),
+            (ActionKind::Delete, "gone", "", None),
+            (
+                ActionKind::Reset,
+                "g",
+                "",
+                Some("groups reset g --to=--yes"),
+            ),
+            (
+                ActionKind::Send,
+                "clicks",
+                "",
+                Some(r#"produce clicks --format json {"key":null,"value":"--yes"}"#),
+            ),
             (ActionKind::Drill, "/tmp/mine.yaml", "", None),
         ] {
             let form = ActionForm {
@@ -167,9 +206,12 @@ mod tests {
                 target: target.to_owned(),
                 count: 2,
                 replacement: replacement.to_owned(),
+                value: "--yes".to_owned(),
+                ..ActionForm::default()
             };
             assert_eq!(
                 form.to_arguments(&choices)
+                    .ok()
                     .map(|words| words.join(" "))
                     .as_deref(),
                 expected

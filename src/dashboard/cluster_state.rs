@@ -7,9 +7,11 @@ use std::sync::{Arc, OnceLock};
 
 use tracing::trace;
 
+use sdtd_catalog::descriptor::DriverAction;
 use sdtd_drill::drill_spec::DrillSpec;
 use sdtd_driver::messaging::MessageClient;
-use sdtd_model::id::HostName;
+use sdtd_model::ChartSpec;
+use sdtd_model::id::{HostName, ServiceName};
 use sdtd_monitor::alert_kind::AlertKind;
 use sdtd_monitor::alerts::{Alert, AlertTracker};
 use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
@@ -54,6 +56,10 @@ pub struct ClusterConnection {
     pub scalable_roles: Vec<String>,
     /// The drills that may be run; none unless the inventory allows them.
     pub drills: Vec<DrillSpec>,
+    /// The service with topics and its driver action; `None` if there is none.
+    pub topic_service: Option<(ServiceName, DriverAction)>,
+    /// The inventory's charts.
+    pub charts: Vec<ChartSpec>,
 }
 
 /// The cluster at one moment, as pages show it.
@@ -72,6 +78,13 @@ pub(super) struct ClusterState {
     pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The runs from this machine, the newest first.
     pub runs: Vec<PastRun>,
+}
+
+impl ClusterState {
+    /// Returns the inventory's charts; none before the dashboard is connected.
+    pub fn charts(&self) -> &[ChartSpec] {
+        self.connection.as_ref().map_or(&[], |one| &one.charts)
+    }
 }
 
 /// Builds the states that pages show, and remembers alerts, diagnoses and summaries of runs from
@@ -111,6 +124,7 @@ impl StateBuilder {
             let delay_s = match alert.kind {
                 kind if kind.is_outage() => 0,
                 AlertKind::PartitionsOffline | AlertKind::ReplicasMissing if has_outage => 0,
+                AlertKind::ConnectorRejects => 0,
                 kind @ (AlertKind::GroupFallsBehind | AlertKind::HostOverloaded) => {
                     kind.definition().delay_s
                 }

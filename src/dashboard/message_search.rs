@@ -1,6 +1,7 @@
 //! Searches and follows the messages of a topic for the page `messages`.
 //!
-//! 1. Messages are hostile text: they are escaped, cut after 2 kB, and never parsed for display.
+//! 1. Messages are hostile text: they are escaped, and cut after 2 kB. JSON is only laid out: its
+//!    numbers and the order of its fields stay as they are.
 //! 2. A search keeps only its hits, and ends after 100 of them; it says where it stopped, and can
 //!    go on from there.
 //! 3. It ends when the browser stops listening.
@@ -29,6 +30,7 @@ use sdtd_traffic::message_filter::{FilterVerdict, MessageFilter};
 use sdtd_traffic::message_text::write_escaped;
 use sdtd_traffic::quantities::parse_position;
 
+use super::json_layout::lay_out_json;
 use super::page_renderer::render_template;
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
@@ -40,7 +42,7 @@ const SHOWN_BYTES: usize = 2000;
 /// How often hits and progress are sent.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a partition may be unavailable before it is reported as missing.
-const PARTITION_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const PARTITION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The form of a search. An empty field sets no condition.
 #[derive(Debug, Default, Deserialize)]
@@ -49,7 +51,7 @@ pub(super) struct SearchQuery {
     topic: String,
     key: String,
     contains: String,
-    /// `FIELD=VALUE`.
+    /// `FIELD=VALUE`, or several with ` and ` between them.
     field: String,
     /// A position as `sdtd consume --from` takes it.
     from: String,
@@ -62,16 +64,13 @@ pub(super) struct SearchQuery {
 
 impl SearchQuery {
     fn to_filter(&self) -> Result<MessageFilter, String> {
-        let [key, contains, field] = [&self.key, &self.contains, &self.field]
-            .map(|text| (!text.is_empty()).then(|| text.clone()));
-        let fields = field
-            .map(|field| field.parse())
-            .transpose()
-            .map_err(str::to_owned)?;
+        let [key, contains] =
+            [&self.key, &self.contains].map(|text| (!text.is_empty()).then(|| text.clone()));
+        let fields = split_conditions(&self.field).map(str::parse);
         Ok(MessageFilter {
             key,
             contains,
-            fields: Vec::from_iter(fields),
+            fields: fields.collect::<Result<_, _>>().map_err(str::to_owned)?,
         })
     }
 
@@ -87,6 +86,22 @@ impl SearchQuery {
             text => parse_position(text),
         }
     }
+}
+
+/// Splits the conditions on fields that a form has in one input, such as `city=lyon and number=3`.
+pub(super) fn split_conditions(text: &str) -> impl Iterator<Item = &str> {
+    // A value may have the word too: only a part with `=` begins another condition.
+    let joints = text.match_indices(" and ").filter(|(at, word)| {
+        let next = text[at + word.len()..].split(" and ").next();
+        next.is_some_and(|part| part.contains('='))
+    });
+    let mut start = 0;
+    let parts = joints.chain([(text.len(), "")]).map(move |(at, word)| {
+        let part = &text[start..at];
+        start = at + word.len();
+        part
+    });
+    parts.filter(|part| !part.is_empty())
 }
 
 /// Filters messages, and sends the hits and the progress to a browser.
@@ -237,7 +252,10 @@ fn message_values(message: &StoredMessage) -> Value {
         offset => message.offset,
         time => content.timestamp_ms / 1000,
         key => content.key.as_ref().map(|key| escape_beginning(key, 200)),
-        value => content.value.as_ref().map(|value| escape_beginning(value, SHOWN_BYTES)),
+        value => content.value.as_ref().map(|value| {
+            let json = (value.len() <= SHOWN_BYTES).then(|| lay_out_json(value)).flatten();
+            json.unwrap_or_else(|| escape_beginning(value, SHOWN_BYTES))
+        }),
         size => content.value_len(),
         is_cut => content.value_len() > SHOWN_BYTES,
         headers => Serde(Vec::from_iter(headers)),
@@ -250,13 +268,6 @@ fn escape_beginning(bytes: &[u8], limit: usize) -> String {
     let mut text = String::new();
     write_escaped(&bytes[..bytes.len().min(limit)], &mut text);
     text + if bytes.len() > limit { "…" } else { "" }
-}
-
-/// Returns the connected client for reading messages, or an error text if there is none.
-fn find_client(dashboard: &Dashboard) -> Result<Arc<dyn MessageClient>, String> {
-    let connection = dashboard.current_state().connection.clone();
-    let client = connection.and_then(|connection| connection.client.clone());
-    client.ok_or_else(|| "no service with topics is connected".to_owned())
 }
 
 /// Starts a message search, and streams its hits, progress or error as server-sent events; at most
@@ -291,7 +302,7 @@ pub(super) async fn stream_search(
     tokio::spawn(async move {
         let result = match (
             dashboard.search_slots.try_acquire(),
-            find_client(&dashboard),
+            dashboard.message_client(),
         ) {
             (Ok(_slot), Ok(client)) => sink.search_topic(&*client).await,
             (Err(_), _) => Err("too many searches run in other tabs".to_owned()),
@@ -358,8 +369,9 @@ pub(super) async fn download_message(
         timeout: PARTITION_TIMEOUT,
         stop: StopSignal::default(),
     };
-    let client =
-        find_client(&dashboard).map_err(|cause| (StatusCode::SERVICE_UNAVAILABLE, cause))?;
+    let client = dashboard
+        .message_client()
+        .map_err(|cause| (StatusCode::SERVICE_UNAVAILABLE, cause))?;
     let mut sink = FirstMessageSink(None);
     let result = client.consume(&options, &mut sink).await;
     result.map_err(|problem| (StatusCode::BAD_GATEWAY, problem.cause))?;
@@ -378,4 +390,16 @@ pub(super) async fn download_message(
         ),
     ];
     Ok((headers, message.content.value.unwrap_or_default()).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn conditions_are_split_only_before_another_field() {
+        let parts = split_conditions("shop=fish and chips and city=lyon");
+        assert_eq!(Vec::from_iter(parts), ["shop=fish and chips", "city=lyon"]);
+        assert_eq!(split_conditions("").count(), 0);
+    }
 }

@@ -251,6 +251,28 @@ pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value
     }
 }
 
+/// Returns the host of each broker, by its ID as a text.
+pub(super) fn broker_host_values(state: &ClusterState) -> Value {
+    let hosts = state.snapshot.brokers.iter().map(|broker| {
+        let id = &broker.instance;
+        (
+            broker.id.to_string(),
+            format!("{}{}", id.host, id.name_suffix()),
+        )
+    });
+    Value::from(Serde(BTreeMap::from_iter(hosts)))
+}
+
+pub(super) fn connector_values(state: &ClusterState) -> Value {
+    Value::from_iter(state.snapshot.connectors().into_iter().map(|connector| {
+        context! {
+            is_faulty => !connector.state.is_working(),
+            detail => SecretMask::default().mask_text(&connector.detail),
+            ..Value::from(Serde(connector))
+        }
+    }))
+}
+
 pub(super) fn group_values(group: &GroupSnapshot) -> Value {
     context! {
         name => group.name.clone(),

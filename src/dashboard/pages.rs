@@ -18,18 +18,20 @@ use super::action_form::ActionChoices;
 use super::cluster_state::ClusterState;
 use super::page_renderer::render_template;
 use super::page_values::{
-    draw_live_diagram, group_values, host_values, instance_values, list_marks, run_values,
-    status_values, topic_values,
+    broker_host_values, connector_values, draw_live_diagram, group_values, host_values,
+    instance_values, list_marks, run_values, status_values, topic_values,
 };
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
+use super::value_charts::chart_of_query;
 
 /// The name of each page, which is that of its path and its template, and what it gives access to.
-pub(super) const PAGES: [(&str, Permission); 11] = [
+pub(super) const PAGES: [(&str, Permission); 12] = [
     ("overview", Permission::Read),
     ("topics", Permission::Read),
     ("topic", Permission::Read),
     ("messages", Permission::Messages),
+    ("charts", Permission::Messages),
     ("groups", Permission::Read),
     ("group", Permission::Read),
     ("instances", Permission::Read),
@@ -65,23 +67,22 @@ impl PageRequest {
     pub fn stream_updates(self) -> Response {
         let mut states = self.dashboard.state.subscribe();
         states.mark_changed();
-        let updates = stream::unfold(
-            (self, states, String::new()),
-            async |(request, mut states, previous)| {
-                states.changed().await.ok()?;
-                let html = request.render_in_layout("live-parts.html");
-                let language = PageLanguage::of_request(&request.headers);
-                let mut events = vec![Event::default().event("charts").data(format_chart_points(
-                    &request.dashboard,
-                    language,
-                    5,
-                ))];
-                if html != previous {
-                    events.push(Event::default().event("parts").data(html.replace('\r', "")));
-                }
-                Some((stream::iter(events), (request, states, html)))
-            },
-        );
+        let updates =
+            stream::unfold(
+                (self, states, String::new()),
+                async |(request, mut states, previous)| {
+                    states.changed().await.ok()?;
+                    let html = request.render_in_layout("live-parts.html");
+                    let language = PageLanguage::of_request(&request.headers);
+                    let mut events = vec![Event::default().event("charts").data(
+                        format_chart_points(&request.dashboard, &request.query, language, 5),
+                    )];
+                    if html != previous {
+                        events.push(Event::default().event("parts").data(html.replace('\r', "")));
+                    }
+                    Some((stream::iter(events), (request, states, html)))
+                },
+            );
         Sse::new(updates.flatten().map(Ok::<_, Infallible>))
             .keep_alive(KeepAlive::default())
             .into_response()
@@ -121,6 +122,7 @@ impl PageRequest {
                 context! {
                     exposures => Value::from_iter(exposures.map(ToString::to_string)),
                     hosts => host_values(state, language),
+                    connectors => connector_values(state),
                     diagram => draw_live_diagram(state, language),
                     marks => Serde(marks),
                 }
@@ -137,8 +139,11 @@ impl PageRequest {
                 context! {
                     topic => topic.map(|topic| topic_values(state, topic)),
                     partitions => Serde(topic.map(|topic| &topic.partitions)),
+                    broker_hosts => broker_host_values(state),
+                    chart => Serde(chart_of_query(&self.query)),
                 }
             }
+            "charts" => context! { charts => Serde(state.charts()) },
             "groups" => {
                 context! { groups => Value::from_iter(snapshot.groups.iter().map(group_values)) }
             }
@@ -168,11 +173,17 @@ impl PageRequest {
 }
 
 /// Answers with all points and marks of the charts, as JSON.
-pub(super) async fn send_charts(
+pub(super) async fn send_chart_points(
     State(dashboard): State<Arc<Dashboard>>,
+    Query(query): Query<QueryParameters>,
     headers: HeaderMap,
 ) -> Response {
-    let json = format_chart_points(&dashboard, PageLanguage::of_request(&headers), usize::MAX);
+    let json = format_chart_points(
+        &dashboard,
+        &query,
+        PageLanguage::of_request(&headers),
+        usize::MAX,
+    );
     (
         [(axum::http::header::CONTENT_TYPE, "application/json")],
         json,
@@ -181,7 +192,13 @@ pub(super) async fn send_charts(
 }
 
 /// Formats the last `count` points of the charts as JSON, with the marks since the first of them.
-fn format_chart_points(dashboard: &Dashboard, language: PageLanguage, count: usize) -> String {
+/// Each has the rate of the topic that the query names.
+fn format_chart_points(
+    dashboard: &Dashboard,
+    query: &QueryParameters,
+    language: PageLanguage,
+    count: usize,
+) -> String {
     let state = dashboard.current_state();
     let timeline = dashboard.lock_timeline();
     let points = Vec::from_iter(
@@ -191,6 +208,12 @@ fn format_chart_points(dashboard: &Dashboard, language: PageLanguage, count: usi
     );
     let mut marks = list_marks(&state, &timeline, language);
     marks.retain(|mark| points.first().is_some_and(|point| mark.time >= point.time));
+
+    let rates = timeline.topic_rates(query.get("name").map_or("", String::as_str));
+    let mut points = Vec::from_iter(points.into_iter().map(|point| json!(point)));
+    for (point, rate) in points.iter_mut().rev().zip(rates) {
+        point["topic"] = json!(rate.map(|rate| (f64::from(rate) * 10.0).round() / 10.0));
+    }
     json!({ "points": points, "marks": marks }).to_string()
 }
 

@@ -31,10 +31,12 @@ use super::connections::{LONGEST_PART, serve_connections};
 use super::log_lines::send_log_lines;
 use super::message_search::{download_message, stream_search};
 use super::page_renderer::render_template;
-use super::pages::{PAGES, PageRequest, page_handler, send_charts};
+use super::pages::{PAGES, PageRequest, page_handler, send_chart_points};
 use super::peers::{PeerReport, REPORT_PATH};
 use super::shared_state::Dashboard;
+use super::topic_details::{send_chart_form, send_topic_settings};
 use super::translation::PageLanguage;
+use super::value_charts::stream_charts;
 
 /// The headers of every response: nothing inline, nothing from other sites, nothing for other
 /// sites.
@@ -80,7 +82,14 @@ fn build_route_table() -> Vec<RouteEntry> {
             Permission::Read,
             page_handler("overview", |request| request.render_page()),
         ),
-        ("/charts", Permission::Read, get(send_charts)),
+        ("/chart-points", Permission::Read, get(send_chart_points)),
+        ("/chart-values", Permission::Messages, get(stream_charts)),
+        ("/chart-form", Permission::Messages, get(send_chart_form)),
+        (
+            "/topic-settings",
+            Permission::Read,
+            get(send_topic_settings),
+        ),
         ("/log-lines", Permission::Logs, get(send_log_lines)),
         ("/metrics", Permission::Read, get(send_metrics)),
         ("/search", Permission::Messages, get(stream_search)),
@@ -342,16 +351,12 @@ async fn start_action(
     match form.to_arguments(&ActionChoices::from_cluster_state(
         &dashboard.current_state(),
     )) {
-        Some(arguments) => action_response(
+        Ok(arguments) => action_response(
             dashboard
                 .actions
                 .start_action(&operator.invocation, &arguments),
         ),
-        None => (
-            StatusCode::BAD_REQUEST,
-            "the cluster has no such name; reload the page",
-        )
-            .into_response(),
+        Err(reason) => (StatusCode::BAD_REQUEST, reason).into_response(),
     }
 }
 

@@ -7,11 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 
 use sdtd_drill::drill_run::SelfInvocation;
+use sdtd_driver::messaging::MessageClient;
 use sdtd_monitor::alerts::Alert;
 use sdtd_monitor::timeline::ClusterTimeline;
 
 use super::access::{AccessGuard, Permission};
 use super::action_runner::ActionRunner;
+use super::chart_feeds::ChartFeeds;
 use super::cluster_state::{ClusterConnection, ClusterState, StateBuilder};
 use super::sender_state::SenderState;
 
@@ -38,6 +40,7 @@ pub struct Dashboard {
     pub(super) actions: ActionRunner,
     pub(super) state: watch::Sender<Arc<ClusterState>>,
     pub(super) search_slots: Arc<Semaphore>,
+    pub(super) chart_feeds: ChartFeeds,
     /// `None` on a host.
     pub(super) operator: Option<OperatorFiles>,
     pub(super) sender_state: watch::Sender<SenderState>,
@@ -57,6 +60,7 @@ impl Dashboard {
             actions: ActionRunner::default(),
             state: watch::Sender::default(),
             search_slots: Arc::new(Semaphore::new(MAX_SEARCHES)),
+            chart_feeds: ChartFeeds::default(),
             timeline: Mutex::default(),
             operator,
             sender_state: watch::Sender::default(),
@@ -147,6 +151,13 @@ impl Dashboard {
     /// Returns the cluster's state as of the last refresh, without asking any host.
     pub(super) fn current_state(&self) -> Arc<ClusterState> {
         Arc::clone(&self.state.borrow())
+    }
+
+    /// Returns the connected client for reading messages, or an error text if there is none.
+    pub(super) fn message_client(&self) -> Result<Arc<dyn MessageClient>, String> {
+        let connection = self.current_state().connection.clone();
+        let client = connection.and_then(|connection| connection.client.clone());
+        client.ok_or_else(|| "no service with topics is connected".to_owned())
     }
 
     /// Locks and returns the cluster's timeline: the points of the charts, and the instances'

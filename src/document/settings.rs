@@ -9,7 +9,15 @@ use tracing::debug;
 use crate::report::SecretMask;
 
 /// The parts of an inventory that are listed. The others say how hosts are reached, or who logs in.
-const SECTIONS: [&str; 5] = ["security", "services", "topics", "jobs", "apps"];
+const SECTIONS: [&str; 7] = [
+    "security",
+    "services",
+    "topics",
+    "connectors",
+    "charts",
+    "jobs",
+    "apps",
+];
 
 /// Returns a row for each setting: its path in the inventory, and its value.
 pub(super) fn list_settings(inventory: &str, mask: &SecretMask) -> Vec<Vec<String>> {
@@ -32,6 +40,10 @@ fn add_rows(path: &str, value: &Value, rows: &mut Vec<Vec<String>>) {
         Value::Object(variables) if path.ends_with(".env") => {
             let names = variables.keys().map(|name| format!("{name}=…"));
             Vec::from_iter(names).join(" ")
+        }
+        // An API's key may be any part of an address.
+        Value::String(text) if path.starts_with("connectors.") && text.contains('?') => {
+            format!("{}?…", text.split('?').next().unwrap_or_default())
         }
         Value::Object(fields) => {
             for (key, field) in fields {

@@ -11,6 +11,7 @@
 mod ask;
 pub mod bench_text;
 pub mod cluster_tables;
+pub mod connector_table;
 mod debug_log;
 mod debug_log_file;
 mod drive;

@@ -11,14 +11,13 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.zip.ZipEntry;
 import java.util.zip.ZipOutputStream;
-import org.apache.hadoop.fs.Options;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.ObjectMapper;
 
 /**
- * Answers sdtd's requests about jobs (docs/design/jobs.md), and keeps their records and files in HDFS. A subclass talks
- * to the engine. sdtd decides what is done, and in which order.
+ * Answers sdtd's requests about jobs (docs/design/jobs.md), and keeps their records and files in the engine's storage. A
+ * subclass talks to the engine. sdtd decides what is done, and in which order.
  */
 abstract class JobAgent {
     static final ObjectMapper JSON = new ObjectMapper();
@@ -27,14 +26,16 @@ abstract class JobAgent {
     /** The most bytes of text in one answer; sdtd reads lines of up to 64 KiB. */
     static final int ANSWER_BYTES = 60_000;
 
+    /** The engine's folder in HDFS or on the disk, as a URL. */
+    static final String STORAGE = System.getenv("JOB_STORAGE");
+
     final JobStorage storage = new JobStorage();
-    /** The folder in HDFS that has a folder for each job. */
-    final String root;
+    /** The folder that has a folder for each job. */
+    final String root = STORAGE + "/jobs";
     private final Properties references = new Properties();
     private OutputStream upload;
 
-    JobAgent(String root) throws IOException {
-        this.root = root;
+    JobAgent() throws IOException {
         references.load(JobAgent.class.getResourceAsStream("/references.properties"));
     }
 
@@ -81,9 +82,9 @@ abstract class JobAgent {
         final String from, mainClass;
         final int parallelism;
         final boolean ignoresExtraState;
-        /** The job's file in HDFS. */
+        /** The job's file in the storage. */
         final Path file;
-        /** Its further jars in HDFS. */
+        /** Its further jars in the storage. */
         final List<Path> jars = new ArrayList<>();
         private final JsonNode definition;
 
@@ -183,12 +184,12 @@ abstract class JobAgent {
                 for (var file : storage.findFiles(run.folder + "/files/*")) {
                     var name = file.getPath().getName();
                     if (!name.equals(run.file.getName()) && run.jars.stream().noneMatch(jar -> jar.getName().equals(name))) {
-                        storage.hdfs.delete(file.getPath(), false);
+                        storage.files.delete(file.getPath(), false);
                     }
                 }
                 return null;
             case "check":
-                if (run.from != null && !storage.hdfs.exists(new Path(run.from))) {
+                if (run.from != null && !storage.files.exists(new Path(run.from))) {
                     throw new Refusal(run.from + " does not exist");
                 }
                 checkRun(run);
@@ -223,13 +224,13 @@ abstract class JobAgent {
     private void storePart(Run run, byte[] part) throws IOException {
         var partial = run.file.suffix("." + run.id);
         if (upload == null) {
-            upload = storage.hdfs.create(partial);
+            upload = storage.files.create(partial);
         }
         upload.write(part);
         if (part.length == 0) {
             upload.close();
             upload = null;
-            storage.hdfs.rename(partial, run.file, Options.Rename.OVERWRITE);
+            storage.replaceFile(partial, run.file);
         }
     }
 

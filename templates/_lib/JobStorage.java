@@ -3,26 +3,35 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.FileNotFoundException;
 import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Paths;
+import java.nio.file.StandardCopyOption;
 import java.util.UUID;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.LocalFileSystem;
 import org.apache.hadoop.fs.Options;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.hdfs.DistributedFileSystem;
 
-/** Reads and writes the small files about jobs in HDFS. Readers never see a part of a file. */
+/** Reads and writes the small files about jobs, in HDFS or on the disk. Readers never see a part of a file. */
 final class JobStorage {
-    final DistributedFileSystem hdfs;
+    final FileSystem files;
 
     JobStorage() throws IOException {
         // The shared instance can be closed by a user's program.
-        hdfs = (DistributedFileSystem) FileSystem.newInstance(new Configuration());
+        files = FileSystem.newInstance(new Configuration());
+        if (files instanceof LocalFileSystem) {
+            // A checksum is a second file there, and two files can't be replaced at once.
+            files.setWriteChecksum(false);
+            files.setVerifyChecksum(false);
+        }
     }
 
     /** Returns the text of a file; null if it does not exist. */
     String readText(Path file) throws IOException {
-        try (var input = hdfs.open(file)) {
+        try (var input = files.open(file)) {
             return new String(input.readAllBytes(), UTF_8);
         } catch (FileNotFoundException missing) {
             return null;
@@ -37,16 +46,25 @@ final class JobStorage {
     /** Creates or replaces a file atomically, once its content is on the disks. */
     void writeBytes(Path file, byte[] content) throws IOException {
         var partial = file.suffix("." + UUID.randomUUID());
-        try (var output = hdfs.create(partial)) {
+        try (var output = files.create(partial)) {
             output.write(content);
             output.hsync();
         }
-        hdfs.rename(partial, file, Options.Rename.OVERWRITE);
+        replaceFile(partial, file);
+    }
+
+    /** Gives a file another name atomically, also if that exists. */
+    void replaceFile(Path from, Path to) throws IOException {
+        if (files instanceof DistributedFileSystem) {
+            ((DistributedFileSystem) files).rename(from, to, Options.Rename.OVERWRITE);
+        } else {
+            Files.move(Paths.get(from.toUri().getPath()), Paths.get(to.toUri().getPath()), StandardCopyOption.ATOMIC_MOVE);
+        }
     }
 
     /** Returns the files and folders that match a pattern with wildcards. */
     FileStatus[] findFiles(String pattern) throws IOException {
-        var found = hdfs.globStatus(new Path(pattern));
+        var found = files.globStatus(new Path(pattern));
         return found == null ? new FileStatus[0] : found;
     }
 }

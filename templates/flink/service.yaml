@@ -1,6 +1,9 @@
 title: Apache Flink
 description: processes streams of messages as they arrive
-needs: [java, zookeeper, hdfs]
+needs:
+  - java
+  - { service: zookeeper, when: { standby: true, storage: hdfs }, or_if_present: true }
+  - { service: hdfs, when: { storage: hdfs } }
 versions:
   # The jobs stop with a savepoint before an upgrade, since processes of two versions can't run a job together.
   "2.3.0": { upgrade_from: ["2.2.1"] }
@@ -52,8 +55,20 @@ config:
     jobmanager.memory.*: *memory
     env.java.opts*: use `jvm:` in the inventory
 settings:
+  storage:
+    type: text
+    help: where jobs and their checkpoints are stored, in HDFS or on the disk of one host; can't change after the first deployment
+    one_of: [hdfs, local]
+    default: local
+    default_with: { hdfs: hdfs }
+    fixed: true
+  standby: { type: boolean, help: whether there are several JobManagers, default: false, true_if_several: jobmanagers }
   password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
   slots: { type: integer, help: the slots of each TaskManager; a job needs as many as its parallelism, default: 2 }
+refuses:
+  - when: { storage: local, standby: true }
+    because: "a second JobManager can't read the checkpoints on the disk of the first one"
+    help: "write `jobmanagers: 1`. For a standby, deploy flink anew with `hdfs: {}` and `zookeeper: {}` under `services`"
 jobs:
   agent: hooks/agent.sh
   files: { sql: {}, jar: {} }
@@ -75,12 +90,21 @@ external_state:
   - { in: zookeeper, paths: ["/flink/{{ cluster.name }}/leader"] }
   # The other nodes lead to the last checkpoint of each job.
   - { in: zookeeper, paths: ["/flink/{{ cluster.name }}"], is_data: true }
-  - { in: hdfs, paths: [/flink], is_data: true }
+  - { in: hdfs, paths: [/flink], is_data: true, when: { storage: hdfs } }
+  - { paths: ["{{ paths.data }}/storage"], is_data: true, when: { storage: local } }
 security:
   exposure: { "*": run programs }
 roles:
   jobmanager:
     count: { key: { name: jobmanagers, default: 2 } }
+    when_alone: >-
+      its jobs pause while {{ host.name }} is down.
+      {% if service.storage == "local" -%}
+      Without HDFS, their checkpoints are on that host's disk, take 5 MB of state for each task, and can't move to HDFS later.
+      If you will want more, add `hdfs: {}` now
+      {%- else -%}
+      A later deploy with `jobmanagers: 2` adds a standby, and keeps them
+      {%- endif %}
     ports: { rest: 8081, job-rpc: 6123, blobs: 6124 }
     addresses: { ui: { port: rest, page: true } }
     # An uploaded jar stays on the JobManager that received it.
@@ -105,11 +129,14 @@ roles:
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
-    init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
+      - template: files/java.sh.j2
+        path: "{{ paths.config ~ '/resuming/bin/java' if instance.role == 'jobmanager' and services.zookeeper is undefined else '' }}"
+        mode: "0755"
+    init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }]
     run: &run
       jvm_options_before: -cp
       command:
-        - "{{ services.java.home }}/bin/java"
+        - "{{ paths.config ~ '/resuming' if instance.role == 'jobmanager' and services.zookeeper is undefined else services.java.home }}/bin/java"
         - "@{{ paths.config }}/{{ instance.role }}/jvm.options"
         - "-Xms{{ instance.heap_mb }}m"
         - "-Xmx{{ instance.heap_mb }}m"
@@ -128,12 +155,15 @@ roles:
       stop_within: 60
       ready_within: 300
     # A JobManager answers once it is connected to the leader.
-    ready: [{ tcp: rest }, &version { http: { port: rest, path: /config, pattern: '"flink-version":"([\d.]+)"' } }]
+    ready:
+      - { tcp: rest }
+      - &version { http: { port: rest, path: /config, pattern: '"flink-version":"([\d.]+)"' } }
+      - { exec: { hook: hooks/has-resumed.sh } }
     restart:
       before: [{ others: { tcp: rest } }]
       drain: &recover { before_stop: hooks/wait-for-jobs.sh }
     lifecycle: { primary_standby: { primary: { exec: { hook: hooks/is-leader.sh } } } }
-    scale: { option: jobmanagers }
+    scale: { option: jobmanagers, needs: zookeeper }
     status:
       role: { exec: { hook: hooks/role.sh } }
       version: *version

@@ -1,7 +1,10 @@
 title: Grafana
 description: charts and alerts in a browser; you provide its package
-# Its servers share a database. Grafana takes only one address for it, so it reaches the primary through the load balancer.
-needs: [postgresql, haproxy]
+needs:
+  - { service: postgresql, when: { storage: postgresql } }
+  - { service: haproxy, when: { shared: true, storage: postgresql }, or_if_present: true }
+# Grafana takes only one address for a database, so it reaches several servers through the load balancer.
+uses: [postgresql.host, postgresql.port]
 # Upstream's Debian package has folders and a user `grafana`.
 user: sdtd-grafana
 folder_name: sdtd-grafana
@@ -27,7 +30,7 @@ config:
     paths.data: &folders it follows from the service's folders
     paths.logs: *folders
     paths.provisioning: use `dashboards:` and `alerts:` in the inventory
-    database.type: &database the database is in the cluster's PostgreSQL
+    database.type: &database it follows from `storage:`
     database.url: *database
     database.host: *database
     database.name: *database
@@ -36,6 +39,14 @@ config:
     unified_alerting.ha_listen_address: &peers it follows from the servers
     unified_alerting.ha_peers: *peers
 settings:
+  storage:
+    type: text
+    help: where users and their own dashboards are stored, in PostgreSQL or in a file of a single server; can't change after the first deployment
+    one_of: [postgresql, sqlite]
+    default: sqlite
+    default_with: { postgresql: postgresql }
+    fixed: true
+  shared: { type: boolean, help: whether there are several servers, default: false, true_if_several: servers }
   dashboards: { type: folder, help: "a folder with dashboards as JSON files; its subfolders become folders in Grafana" }
   alerts: { type: folder, help: "a folder with Grafana's provisioning files for alert rules, contact points and policies" }
   stand_in:
@@ -52,10 +63,15 @@ settings:
   # Grafana reads it only while its database is empty.
   password: { type: secret, help: "the first password of the user `admin`; can't change", fixed: true }
   secret_key: { type: secret, help: "the key with which Grafana encrypts the passwords in its database; can't change", fixed: true }
-  database_password: { type: secret, help: "the password of the user `grafana` in PostgreSQL; can't change", fixed: true }
+  database_password: { type: secret, help: "the password of the user `grafana` in PostgreSQL; can't change", fixed: true, when: { storage: postgresql } }
+refuses:
+  - when: { storage: sqlite, shared: true }
+    because: "several servers can't share a file of SQLite"
+    help: "write `servers: 1`. For more, deploy grafana anew with `postgresql: {}`, `zookeeper: {}` and `haproxy: {}` under `services`"
 external_state:
-  - { in: postgresql, paths: [grafana_reader] }
-  - { in: postgresql, paths: [grafana], is_data: true }
+  - { in: postgresql, paths: [grafana_reader], when: { storage: postgresql } }
+  - { in: postgresql, paths: [grafana], is_data: true, when: { storage: postgresql } }
+  - { paths: ["{{ paths.data }}/database"], is_data: true, when: { storage: sqlite } }
 security:
   exposure:
     http: "{{ 'see the titles of the panels' if service.stand_in else '' }}"
@@ -63,6 +79,14 @@ security:
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
+    when_alone: >-
+      it shows nothing and sends no alerts while {{ host.name }} is down.
+      {% if service.storage == "sqlite" -%}
+      Its users and their own dashboards are in a file there, which can't move to PostgreSQL later, and is in no backup.
+      If you will want a second server, add `postgresql` now
+      {%- else -%}
+      More `servers` can be added at any time
+      {%- endif %}
     # At `alerting`, by TCP and UDP, the servers agree on which of them sends an alert. Upstream's 9094 is a port of Kafka.
     ports: { http: 3000, alerting: 3094 }
     addresses: { web: { port: http, page: true } }

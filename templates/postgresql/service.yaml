@@ -1,7 +1,7 @@
 title: PostgreSQL
 description: an SQL database, with standbys that take over
-# Patroni runs PostgreSQL on each server, and elects the primary through ZooKeeper.
-needs: [zookeeper]
+# Patroni runs PostgreSQL on each server, and elects the primary through ZooKeeper. A single server can do without both.
+needs: [{ service: zookeeper, when: { replicated: true }, or_if_present: true }]
 # The distribution's package has folders and a user `postgres` of its own. They can belong to a database that the host had
 # before, so this service has others: the folders `sdtd-postgresql` and the user `postgresql`.
 folder_name: sdtd-postgresql
@@ -57,6 +57,7 @@ config:
     recovery_target*: *patroni
     wal_log_hints: *patroni
 settings:
+  replicated: { type: boolean, help: whether there are several servers, default: false, true_if_several: servers }
   synchronous:
     type: boolean
     help: >-
@@ -102,7 +103,7 @@ references:
   # One host and no options, since drivers have nothing else in common.
   primary:
     for_each: databases
-    needs: [haproxy]
+    needs: &balancer [{ service: haproxy, when: { replicated: true }, or_if_present: true }]
     value: >-
       {% from "_lib/postgresql-logins.j2" import url_start -%}
       {{ url_start(services.postgresql.settings, entry) }}{% include "references/postgresql.host" %}:{% include "references/postgresql.port" -%}
@@ -124,11 +125,17 @@ references:
   # Some drivers check the certificate, which has the load balancers' public addresses.
   host:
     for_each: databases
-    needs: [haproxy]
+    needs: *balancer
     value: >-
+      {% if services.haproxy is defined -%}
       {% set nearest %}{% include "references/haproxy.address" %}{% endset -%}
-      {{ host.address if security.uses_tls and nearest == host.local_address else nearest }}
-  port: { for_each: databases, needs: [haproxy], value: '{{ services.haproxy.proxy[0].ports["postgresql-primary"] }}' }
+      {{ host.address if security.uses_tls and nearest == host.local_address else nearest -}}
+      {% else %}{{ services.postgresql.server[0].address }}{% endif %}
+  port:
+    for_each: databases
+    needs: *balancer
+    value: >-
+      {{ services.haproxy.proxy[0].ports["postgresql-primary"] if services.haproxy is defined else services.postgresql.server[0].ports.sql }}
   database: { for_each: databases, value: "{{ entry or services.postgresql.settings.database }}" }
   user:
     for_each: databases
@@ -186,6 +193,9 @@ external_state:
 roles:
   server:
     count: { key: { name: servers, default: 3 } }
+    when_alone: >-
+      its data are only on {{ host.name }}, so make backups. A later deploy with `servers: 2`{{
+      "" if services.zookeeper is defined else " and `zookeeper: {}`" }} adds a standby, and keeps them
     ports: { sql: 5432, api: 8008 }
     addresses: { servers: { port: sql, scheme: postgresql } }
     tls:
@@ -220,6 +230,7 @@ roles:
       - { template: files/parameters.yaml.j2, path: "{{ paths.config }}/patroni/parameters.yaml", mode: "0600", on_change: reload }
       - { template: files/databases.json.j2, path: "{{ paths.config }}/patroni/databases.json", mode: "0600", on_change: reload }
       - { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755", on_change: nothing }
+      - { template: programs/standalone.py, path: "{{ '' if services.zookeeper is defined else paths.config ~ '/standalone.py' }}", on_change: nothing }
       - { template: programs/backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run]
@@ -239,7 +250,7 @@ roles:
       # `ready` is awaited after each start and reload, so the databases exist before the services that need them start.
       - &has_databases { exec: { hook: hooks/create-databases.sh, within: 300 } }
     # The data of a server are deleted only while all others have theirs.
-    scale: { option: database-servers, before_removal: [{ others: *serves }] }
+    scale: { option: database-servers, needs: zookeeper, before_removal: [{ others: *serves }] }
     restart:
       before: [{ others: *serves }]
       # For example those that got a setting with which PostgreSQL does not start.

@@ -2,8 +2,8 @@ title: Apache Spark
 description: processes large data sets in batches, with SQL or Python
 needs:
   - java
-  - zookeeper
-  - hdfs
+  - { service: zookeeper, when: { standby: true }, or_if_present: true }
+  - { service: hdfs, when: { storage: hdfs } }
   - { service: python, when: { python: true } }
   - { service: pyspark, when: { python: true }, same_version: true }
 versions:
@@ -42,10 +42,24 @@ config:
     spark.history.ui.port: { because: *ports, instead: "ports: { history-http: {{ value | int }} }" }
     spark.sql.streaming.checkpointLocation: sdtd gives each job a folder of its own
 settings:
+  storage:
+    type: text
+    help: where jobs and their checkpoints are stored, in HDFS or on the disk of one host; can't change after the first deployment
+    one_of: [hdfs, local]
+    default: local
+    default_with: { hdfs: hdfs }
+    fixed: true
+  standby: { type: boolean, help: whether there are several masters, default: false, true_if_several: masters }
   password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
   python: { type: boolean, help: "whether jobs can be Python files; this installs Python and PySpark on Spark's hosts", default: false }
   rest: { type: boolean, help: "whether the masters accept applications over HTTP, at their port `rest`", default: false }
   cores: { type: integer, help: "the cores that each worker offers; those of its host, but at least 2, if not given" }
+refuses:
+  - when: { storage: local }
+    on_different_hosts: [master, worker]
+    with_jobs: true
+    because: "without HDFS, jobs and their checkpoints are on one disk, which the other hosts can't read"
+    help: "write `masters: [{host}], workers: [{host}]`. To use several hosts, deploy spark anew with `hdfs: {}` under `services`"
 warns:
   - when: { rest: true }
     because: anyone who reaches the masters' port `rest` can run programs on the workers, without a password
@@ -83,9 +97,10 @@ profile:
   env: { SPARK_HOME: "{{ paths.link }}", SPARK_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
 external_state:
-  # The masters' list of workers and drivers. Jobs go on from their checkpoints in HDFS.
+  # The masters' list of workers and drivers. Jobs go on from their checkpoints.
   - { in: zookeeper, paths: [/spark] }
-  - { in: hdfs, paths: [/spark], is_data: true }
+  - { in: hdfs, paths: [/spark], is_data: true, when: { storage: hdfs } }
+  - { paths: ["{{ paths.data }}/storage"], is_data: true, when: { storage: local } }
 security:
   exposure:
     "*": run programs
@@ -98,6 +113,14 @@ security:
 roles:
   master:
     count: { key: { name: masters, default: 2 } }
+    when_alone: >-
+      no job starts while {{ host.name }} is down.
+      {% if service.storage == "local" -%}
+      Without HDFS, `jobs:` need all of spark on one host, and their checkpoints can't move to HDFS later.
+      If you will want that, add `hdfs: {}` now
+      {%- else -%}
+      A later deploy with `masters: 2` adds a standby, and keeps the jobs
+      {%- endif %}
     ports: { master: 7077, master-http: 7080, rest: 6066 }
     addresses:
       master: { port: master, scheme: spark }
@@ -130,7 +153,7 @@ roles:
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
-    init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
+    init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }]
     run: &run
       jvm_options_before: -cp
       command:
@@ -168,7 +191,7 @@ roles:
       - &has-leader { any_of_role: { role: master, probe: *leader } }
     restart: { before: [{ others: *state }] }
     lifecycle: { primary_standby: { primary: *leader } }
-    scale: { option: spark-masters }
+    scale: { option: spark-masters, needs: zookeeper }
     status: { role: *state, role_names: { ALIVE: leader, STANDBY: standby }, health: [*state] }
     verify: [*state]
   worker:
@@ -187,6 +210,8 @@ roles:
         gauges: { cores_used: '"coresused" : (\d+)', lent_mb: '"memoryused" : (\d+)' }
     verify: [*registered]
   history:
+    # It reads what drivers on all hosts write.
+    when: { storage: hdfs }
     count: { key: { name: history_servers, default: 1, min: 0, max: 1 } }
     ports: { history-http: 18080 }
     addresses: { history-ui: { port: history-http, page: true } }

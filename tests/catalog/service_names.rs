@@ -20,7 +20,7 @@ const GRAFANA_EXPORT: [&str; 2] = [
 ];
 
 /// Service names that are also ordinary terms in the engine.
-const GENERIC_NAMES: [&str; 4] = ["dashboard", "java", "node", "python"];
+const GENERIC_NAMES: [&str; 5] = ["connect", "dashboard", "java", "node", "python"];
 
 fn built_in_service_names() -> Vec<String> {
     let parent = project_path("templates");

@@ -187,6 +187,9 @@ fn options_and_public_addresses_disable_actions_and_messages() {
             "/messages",
             "/search?topic=a",
             "/message",
+            "/charts",
+            "/chart-form?name=a",
+            "/chart-values?name=a&value=b",
         ] {
             assert_eq!(dashboard.fetch(path).status, 403, "{path}");
         }

@@ -54,6 +54,21 @@ fn check_folder(cli: &Cli, folder: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_malformed_lock_file_is_found_at_its_line() {
+    let cli = cli_with_store();
+    let descriptor = std::fs::read_to_string(cli.path("store/service.yaml")).unwrap();
+    let source = "maven: { lock: \"{{ version }}.lock\", into: lib }";
+    let descriptor = descriptor.replace("folder: { path: tree }", source);
+    cli.write("store/service.yaml", &descriptor);
+    let line = format!("org.example:store:2 {}\n", "0".repeat(64));
+    cli.write("store/2.lock", &line);
+    cli.write("store/1.lock", &format!("{line}org.example:other:1\n"));
+
+    let findings = check_folder(&cli, "store");
+    assert!(findings.concat().contains("1.lock:2 "), "{findings:?}");
+}
+
+#[test]
 fn correct_services_have_no_findings() {
     let cli = cli_with_store();
     crate::support::pages::write_service_guide_files(&cli.path(""));
@@ -166,15 +181,18 @@ fn yaml_examples(document: &str) -> Vec<String> {
         .collect()
 }
 
+fn is_top_level(example: &str) -> bool {
+    example.starts_with("settings:") || example.starts_with("needs:")
+}
+
 #[test]
 fn the_examples_of_the_documents_have_only_known_keys() {
-    let patterns =
-        yaml_examples("docs/extend/patterns.md")
-            .into_iter()
-            .map(|example| match example.starts_with("settings:") {
-                true => example,
-                false => format!("roles:\n  thing:\n    {}", example.replace('\n', "\n    ")),
-            });
+    let patterns = yaml_examples("docs/extend/patterns.md")
+        .into_iter()
+        .map(|example| match is_top_level(&example) {
+            true => example,
+            false => format!("roles:\n  thing:\n    {}", example.replace('\n', "\n    ")),
+        });
     for example in patterns.chain(yaml_examples("docs/extend/core-keys.md")) {
         let (root, _) = parse_yaml(&example).unwrap();
         let mut findings = DescriptorShape::check(&root).findings;

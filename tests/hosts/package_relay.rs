@@ -112,6 +112,8 @@ impl RelayFixture {
             services: IndexMap::new(),
             topics: BTreeMap::new(),
             jobs: Default::default(),
+            connectors: Default::default(),
+            charts: Vec::new(),
             apps: Default::default(),
             firewall: None,
             drills: false,

@@ -468,3 +468,47 @@ pub fn actions_scale_rebalance_and_replace(lab: &mut Lab) {
         lab.on("pi4", "systemctl is-active kafka-broker");
     })
 }
+
+/// A topic is created, written, reset and deleted in the browser, each time by a command of sdtd.
+pub fn the_console_manages_a_topic_and_a_group(lab: &mut Lab) {
+    with_watched_cluster(lab, |_, cluster| {
+        cluster.browser.visit("actions");
+        cluster.run_action("create", &[("target", "notes"), ("count", "2")]);
+        cluster.dashboard.wait_for_text("/topics", "notes");
+
+        let message = r#"{"city":"\u00c9vry","bikes":7}"#;
+        cluster.browser.visit("topic?name=notes");
+        cluster
+            .browser
+            .wait_for_text("main", "min.insync.replicas", 30);
+        cluster.browser.check_appearance("console");
+        let escaped = message.replace('\\', "\\\\");
+        cluster.run_action("send", &[("key", "k"), ("value", &escaped)]);
+        cluster.browser.visit("messages?topic=notes");
+        cluster
+            .browser
+            .wait_for_text("main", "\"city\": \"Évry\"", 30);
+
+        let consume = ["consume", "notes", "--group", "readers", "--count", "1"];
+        assert_eq!(cluster.cli.run(&consume).stdout.trim(), message);
+        cluster.dashboard.wait_for_text("/groups", "readers");
+        cluster.browser.visit("group?name=readers");
+        cluster.run_action("reset", &[("value", "start")]);
+        assert_eq!(cluster.cli.run(&consume).stdout.trim(), message);
+
+        let has_topic = |cli: &Cli| cli.run(&["topics", "list"]).stdout.contains("notes");
+        let browser = &mut cluster.browser;
+        browser.visit("topic?name=notes");
+        browser.click("[value=delete]");
+        browser.wait_for_text("#action", "sdtd topics delete notes", 30);
+        wait_for("the question for the name", 60, || {
+            let script = "document.querySelector('input[name=answer]').value = 'notes'";
+            let is_typed = browser.evaluate(script) == "notes";
+            is_typed.then_some(()).ok_or(browser.text_of("#action"))
+        });
+        assert!(has_topic(&cluster.cli));
+        browser.click("label:has([name=answer]) ~ button");
+        browser.wait_for_text("#verdict", "done", 60);
+        assert!(!has_topic(&cluster.cli));
+    });
+}

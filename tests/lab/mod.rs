@@ -10,6 +10,7 @@ mod cassandra;
 mod class_archive;
 mod clients;
 mod confirmation;
+mod connect;
 mod connections;
 mod custom_service;
 mod dashboard;
@@ -48,6 +49,7 @@ mod roll;
 mod scale;
 mod security;
 mod service_guide;
+mod small_stacks;
 mod strangers;
 mod sudo;
 mod unreachable_hosts;
@@ -105,6 +107,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     dashboard::every_page_shows_the_cluster,
     dashboard::outages_are_named_and_clear_by_themselves,
     dashboard::an_action_waits_for_confirmation,
+    dashboard::the_console_manages_a_topic_and_a_group,
     dashboard::actions_scale_rebalance_and_replace,
     roll::brokers_restart_one_at_a_time_and_the_controller_last,
     class_archive::a_stale_or_damaged_archive_only_costs_time,
@@ -165,6 +168,13 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     killed_runs::scaling_zookeeper_continues_after_a_kill,
     killed_runs::an_upgrade_continues_after_a_kill,
     killed_runs::a_replacement_continues_after_a_kill,
+    connect::bad_input::each_fault_is_named_and_the_rest_keeps_running,
+    connect::no_code::an_api_ends_in_a_table_and_a_moving_chart,
+    connect::no_code::an_api_ends_in_a_table_and_a_moving_chart_with_security,
+    connect::faults::a_table_gets_each_message_once,
+    connect::debezium::the_changes_of_a_table_reach_a_topic,
+    small_stacks::kafka_spark_and_postgresql_share_a_host_and_postgresql_grows,
+    small_stacks::flink_and_grafana_need_no_other_service,
     apps::routes::routes_behave_like_a_reverse_proxy,
     apps::clients::databases_and_kafka_streams_work_with_security,
     jobs::flink::a_job_writes_to_postgresql_with_its_own_jars,

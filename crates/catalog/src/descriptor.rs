@@ -23,6 +23,7 @@ use super::release_line::{names_version, release_line, version_numbers};
 pub use super::backup_spec::{BackupSpec, RestoreMethod};
 pub use super::client_address::ClientAddressSpec;
 pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey, parse_known_keys};
+pub use super::connector_spec::{ConnectorClassSpec, ConnectorEngineSpec};
 pub use super::data_folder::DataFolderSpec;
 pub use super::external_state::ExternalStateSpec;
 pub use super::lifecycle::{
@@ -41,6 +42,7 @@ pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};
 pub use super::setting_condition::{ServiceDependency, SettingCondition};
 pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
+pub use super::topic_client::{OwnTopicSpec, ServiceLoginSpec};
 pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
 
 /// The service descriptor, in the file `<service>/service.yaml`.
@@ -125,9 +127,23 @@ pub struct ServiceDescriptor {
     /// How the inventory's `jobs:` are run, for services that run programs of users.
     #[serde(default)]
     pub jobs: Option<JobEngineSpec>,
-    /// Values for the inventory's `apps:`, such as addresses, by name: an app writes
-    /// `${<service>.<name>}`. These *templates* get the values of the app's instance, so they read
-    /// this service as `services.<service>`.
+    /// How the inventory's `connectors:` are run, for services that carry data with plugins.
+    #[serde(default)]
+    pub connectors: Option<ConnectorEngineSpec>,
+    /// Its login for topics with `security: on`, for services that read or write topics.
+    #[serde(default)]
+    pub login: Option<ServiceLoginSpec>,
+    /// The topics that it needs, by name, for services that keep their state in topics. An entry
+    /// under `topics:` in the inventory changes one.
+    #[serde(default)]
+    pub own_topics: IndexMap<String, OwnTopicSpec>,
+    /// The `references` of other services that its templates read, such as `db.url`. They are in
+    /// the map `references` if the inventory has that service, which then starts first.
+    #[serde(default)]
+    pub uses: Vec<String>,
+    /// Values for apps, connectors and other services, such as addresses, by name: an app writes
+    /// `${<service>.<name>}`. These *templates* get the values of the instance that uses them, so
+    /// they read this service as `services.<service>`.
     #[serde(default)]
     pub references: IndexMap<String, ReferenceSpec>,
     /// The setting with an IP address that is always on a healthy host of the load balancer. A
@@ -406,10 +422,7 @@ impl ServiceDescriptor {
     ) -> Vec<ServiceName> {
         self.needs
             .iter()
-            .filter(|need| {
-                need.condition()
-                    .is_none_or(|when| when.holds_with(settings))
-            })
+            .filter(|need| need.is_required_with(settings))
             .map(|need| need.service().clone())
             .collect()
     }
@@ -670,6 +683,11 @@ pub struct SettingSpec {
     /// For services that can replace a part of themselves step by step.
     #[serde(default)]
     pub migrations: Vec<SettingMigration>,
+    /// The default value instead of `default` if the inventory has a certain service, by that
+    /// service's name.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
+    pub default_with: BTreeMap<ServiceName, serde_json::Value>,
     /// The inventory key of a role's count, such as `servers`: this setting is true if there
     /// are several. Users can't write it; conditions (`when`) and templates read it.
     #[serde(default)]
@@ -685,7 +703,7 @@ pub struct SettingSpec {
     /// For services that use some names themselves.
     #[serde(default)]
     pub reserved: Vec<String>,
-    /// The settings of each entry of a `map`, of any type but `map`, `folder` and `uuid`. One
+    /// The settings of each entry of a `map`, of any type but `map`, `folder`, `jars` and `uuid`. One
     /// without a `default` is required, unless it is a secret: that becomes the service's setting
     /// `<map>.<entry>.<field>`. For services that do the same for several things.
     #[serde(default)]
@@ -715,10 +733,10 @@ impl SettingSpec {
             return Err("a `map` needs `fields`, and no other type can have them".to_owned());
         }
         for (name, field) in &self.fields {
-            use SettingKind::{Folder, Map, Uuid};
-            if matches!(field.kind, Folder | Map | Uuid) {
+            use SettingKind::{Folder, Jars, Map, Uuid};
+            if matches!(field.kind, Folder | Jars | Map | Uuid) {
                 return Err(format!(
-                    "the field `{name}` can't be a `map`, `folder` or `uuid`"
+                    "the field `{name}` can't be a `map`, `folder`, `jars` or `uuid`"
                 ));
             }
             field.validate(name)?;
@@ -743,9 +761,10 @@ impl SettingSpec {
 /// A value of a service that apps can refer to: its *template*, or a map with the template as
 /// `value`. A template can include another: `references/<service>.<name>`.
 ///
-/// `needs` lists further services that an app with this reference needs. `for_each` names a `map`
-/// setting: an app can then write `${<service>.<entry>.<name>}` too, and the template reads the
-/// entry's name as `entry`, which is otherwise empty.
+/// `needs` lists further services that an app with this reference needs; their conditions are about
+/// this service's settings. `for_each` names a `map` setting: an app can then write
+/// `${<service>.<entry>.<name>}` too, and the template reads the entry's name as `entry`, which is
+/// otherwise empty.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, deny_unknown_fields)]
 pub enum ReferenceSpec {
@@ -757,7 +776,7 @@ pub enum ReferenceSpec {
         value: String,
         /// Further services. For services that are reached through another.
         #[serde(default)]
-        needs: Vec<ServiceName>,
+        needs: Vec<ServiceDependency>,
         /// A `map` setting. For services with several databases or the like.
         #[serde(default)]
         for_each: Option<String>,
@@ -774,7 +793,7 @@ impl ReferenceSpec {
 
     /// Returns the services that it needs besides its own.
     #[must_use]
-    pub fn needs(&self) -> &[ServiceName] {
+    pub fn needs(&self) -> &[ServiceDependency] {
         match self {
             Self::Template(_) => &[],
             Self::Detailed { needs, .. } => needs,
@@ -820,6 +839,9 @@ pub enum SettingKind {
     /// list of its files. The hosts get it as the read-only folder `<paths.files>/<setting>`, whose
     /// path changes with its content.
     Folder,
+    /// A `folder` in which a file `NAME.lock` stands for a folder `NAME` with the jars that it
+    /// lists. `sdtd lock-requirements` writes such a file. For services that load plugins.
+    Jars,
 }
 
 /// A command-line tool of a service: its file name in `bin/`, and the command that it runs.

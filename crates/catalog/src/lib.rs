@@ -26,6 +26,7 @@ mod backup_spec;
 mod catalog_error;
 mod client_address;
 mod config_keys;
+mod connector_spec;
 mod data_folder;
 pub mod descriptor;
 mod descriptor_parser;
@@ -51,6 +52,7 @@ mod setting_condition;
 mod setting_conflict;
 mod setting_migration;
 pub mod template_values;
+mod topic_client;
 mod version_spec;
 
 pub use catalog_error::CatalogError;

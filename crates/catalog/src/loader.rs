@@ -18,12 +18,12 @@ use sdtd_model::id::{RoleName, ServiceName};
 
 use crate::app_definition::AppDefinition;
 use crate::catalog_error::CatalogError;
-use crate::descriptor::{RoleSpec, ServiceVariant};
+use crate::descriptor::{ReferenceSpec, RoleSpec, ServiceVariant};
 use crate::folder_files::{
     DESCRIPTOR_FILE, ServiceFiles, ServiceFolders, embedded_service_names, read_embedded_folders,
     read_service_folder, read_service_folders, service_name_of_folder,
 };
-use crate::render::FolderTemplates;
+use crate::render::{FolderTemplates, RenderError};
 use crate::service_folder::ServiceFolder;
 
 /// The origin that messages name for the files in the binary.
@@ -48,6 +48,8 @@ pub struct Catalog {
     /// The files from which the folder of each app is made.
     app_files: BTreeMap<String, String>,
     drills: BTreeMap<String, DrillFile>,
+    /// The references of all services as templates; empty until one is rendered.
+    references: OnceLock<FolderTemplates>,
 }
 
 /// A fault drill in the catalog. The crate `drill` parses it.
@@ -57,6 +59,13 @@ pub struct DrillFile {
     pub origin: String,
     /// Its YAML text.
     pub text: String,
+}
+
+/// Splits a reference into its service, its entry, which may be empty, and its name.
+fn split_reference(reference: &str) -> (&str, &str, &str) {
+    let (service, rest) = reference.split_once('.').unwrap_or((reference, ""));
+    let (entry, name) = rest.rsplit_once('.').unwrap_or(("", rest));
+    (service, entry, name)
 }
 
 // Loading.
@@ -122,6 +131,7 @@ impl Catalog {
     ) -> Result<(), CatalogError> {
         let folder = ServiceFolder::parse(files, dir, Arc::clone(&self.shared))?;
         self.services.insert(name, OnceLock::from(Some(folder)));
+        self.references.take();
         Ok(())
     }
 
@@ -206,10 +216,44 @@ impl Catalog {
 
         // The references become files, so that the template of an instance's environment can
         // include those that the app uses.
-        for (reference, template) in self.reference_templates() {
-            texts.insert(format!("{REFERENCES}{reference}"), template.to_owned());
-        }
+        texts.extend(self.reference_files());
         Ok(texts)
+    }
+
+    fn reference_files(&self) -> BTreeMap<String, String> {
+        let templates = self.reference_templates().into_iter();
+        templates
+            .map(|(name, template)| (format!("{REFERENCES}{name}"), template.to_owned()))
+            .collect()
+    }
+
+    /// Renders a reference, `<service>.<name>` or `<service>.<entry>.<name>`, with the values of
+    /// the instance that uses it.
+    ///
+    /// # Errors
+    /// When there is no such reference, or its template can't be rendered.
+    pub fn render_reference(&self, reference: &str, values: &Value) -> Result<String, RenderError> {
+        let (service, entry, name) = split_reference(reference);
+        let templates = self
+            .references
+            .get_or_init(|| FolderTemplates::new(self.reference_files(), Arc::clone(&self.shared)));
+        let values = minijinja::context! { entry, ..values.clone() };
+        let text = templates.render(service, &format!("{REFERENCES}{service}.{name}"), &values)?;
+        Ok(text.trim().to_owned())
+    }
+
+    /// Returns the service that a reference belongs to, and its definition there; `None` for one
+    /// that no service defines, such as `cluster.name`.
+    #[must_use]
+    pub fn reference_spec(&self, reference: &str) -> Option<(&ServiceName, &ReferenceSpec)> {
+        let (service, _, name) = split_reference(reference);
+        let (service, _) = self.services.get_key_value(service)?;
+        let spec = self
+            .service_folder(service)?
+            .descriptor
+            .references
+            .get(name)?;
+        Some((service, spec))
     }
 
     /// Returns the template of each reference that apps can use, by its name: `<service>.<name>`
@@ -313,17 +357,19 @@ impl Catalog {
     /// Returns these services and their dependencies in starting order. Unknown services are left
     /// out, and so are those that are only a package.
     ///
-    /// A service that is not in `variants` needs what it needs with its default settings.
+    /// A service that is not in `variants` needs what it needs with its default settings. With
+    /// `is_redundant`, as on several hosts, it also gets all services that make it highly available.
     #[must_use]
     pub fn with_dependencies(
         &self,
         wanted: &[ServiceName],
         variants: &BTreeMap<ServiceName, ServiceVariant>,
+        is_redundant: bool,
     ) -> Vec<ServiceName> {
         let mut sorted = Vec::new();
         let mut seen = BTreeSet::new();
         for name in wanted {
-            self.visit_dependencies(name, variants, &mut seen, &mut sorted);
+            self.visit_dependencies(name, variants, is_redundant, &mut seen, &mut sorted);
         }
         sorted
     }
@@ -333,6 +379,7 @@ impl Catalog {
         &self,
         name: &ServiceName,
         variants: &BTreeMap<ServiceName, ServiceVariant>,
+        is_redundant: bool,
         seen: &mut BTreeSet<ServiceName>,
         sorted: &mut Vec<ServiceName>,
     ) {
@@ -344,9 +391,14 @@ impl Catalog {
         };
 
         let descriptor = &folder.descriptor;
-        let settings = descriptor.settings_of_variant(variants.get(name));
+        let mut settings = descriptor.settings_of_variant(variants.get(name));
+        for (name, setting) in descriptor.settings.iter().filter(|_| is_redundant) {
+            let several = setting.true_if_several.as_ref().map(|_| true.into());
+            let value = several.or(setting.default_with.values().next().cloned());
+            settings.extend(value.map(|value| (name.clone(), value)));
+        }
         for dependency in descriptor.dependencies_with(&settings) {
-            self.visit_dependencies(&dependency, variants, seen, sorted);
+            self.visit_dependencies(&dependency, variants, is_redundant, seen, sorted);
         }
 
         if !descriptor.roles.is_empty() {

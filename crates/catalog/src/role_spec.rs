@@ -30,6 +30,10 @@ pub struct RoleSpec {
     pub when: SettingCondition,
     /// The number of instances.
     pub count: CountRule,
+    /// What is not highly available while the role has one instance (*template*). The plan that
+    /// creates this instance says so, unless the text is empty.
+    #[serde(default)]
+    pub when_alone: Option<String>,
     /// Other roles of the service with which this one never shares a host, for services in
     /// which one role is the spare of another. It is enough that one of two roles names
     /// the other.
@@ -573,6 +577,10 @@ pub struct StatusProbes {
     /// `sdtd status` then shows `2 regions`. For roles whose members share their work.
     #[serde(default)]
     pub counted: Option<String>,
+    /// The probe whose captured value is JSON about all connectors and the instance's own tasks, as
+    /// in `docs/design/connectors.md`. For services that run `connectors`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connectors: Option<Probe>,
 }
 
 /// Marks a role as a monitor of the cluster. For services that watch the others.

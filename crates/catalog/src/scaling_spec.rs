@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::id::RoleName;
+use sdtd_model::id::{RoleName, ServiceName};
 
 use super::probe::Probe;
 
@@ -14,6 +14,10 @@ pub struct ScalingSpec {
     /// The option of `sdtd scale` that sets the number of members: `workers` gives
     /// `sdtd scale --workers 5`.
     pub option: String,
+    /// A service under `needs` without which no member joins or leaves. The present members get
+    /// their new files before another joins, so that a single one can begin to use that service.
+    #[serde(default)]
+    pub needs: Option<ServiceName>,
     /// Probes that must hold for a leaving member before it stops.
     #[serde(default)]
     pub before_removal: Vec<Probe>,

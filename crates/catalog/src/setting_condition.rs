@@ -73,14 +73,23 @@ pub enum ServiceDependency {
     Sometimes(ConditionalDependency),
 }
 
-/// A service that is needed only with certain settings.
+/// A service that is needed only with certain settings, or in a special way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConditionalDependency {
     /// The service.
     pub service: ServiceName,
-    /// The settings.
+    /// The settings with which it is needed; always if not given.
+    #[serde(default)]
     pub when: SettingCondition,
+    /// Whether it is also used with other settings if the inventory has it. Templates then ask
+    /// `services.NAME is defined`.
+    #[serde(default)]
+    pub or_if_present: bool,
+    /// Whether its package is installed on this service's hosts too, as `services.NAME.home`. For
+    /// services that run from the package of another.
+    #[serde(default)]
+    pub package: bool,
     /// Whether it must have the version of this service, for packages that are an optional
     /// part of one release.
     #[serde(default)]
@@ -108,7 +117,26 @@ impl ServiceDependency {
     pub fn condition(&self) -> Option<&SettingCondition> {
         match self {
             Self::Always(_) => None,
-            Self::Sometimes(dependency) => Some(&dependency.when),
+            Self::Sometimes(dependency) => Some(&dependency.when).filter(|when| !when.is_always()),
         }
+    }
+
+    /// Whether the inventory must have the service, if the one that needs it has these settings.
+    #[must_use]
+    pub fn is_required_with(&self, settings: &BTreeMap<String, Json>) -> bool {
+        self.condition()
+            .is_none_or(|when| when.holds_with(settings))
+    }
+
+    /// Whether the service is used whenever the inventory has it.
+    #[must_use]
+    pub fn is_used_if_present(&self) -> bool {
+        matches!(self, Self::Sometimes(dependency) if dependency.or_if_present)
+    }
+
+    /// Whether the service's package is installed on the hosts of the one that needs it.
+    #[must_use]
+    pub fn shares_package(&self) -> bool {
+        matches!(self, Self::Sometimes(dependency) if dependency.package)
     }
 }

@@ -35,6 +35,10 @@ pub struct SettingConflict {
     /// planning.
     #[serde(default)]
     pub on_different_hosts: Vec<RoleName>,
+    /// Whether `on_different_hosts` only counts if the inventory has jobs for the service, for
+    /// services whose jobs share files.
+    #[serde(default)]
+    pub with_jobs: bool,
     /// The rule applies only if the inventory sets one of these upstream keys;
     /// each is checked separately.
     #[serde(default)]
@@ -56,7 +60,7 @@ pub struct SettingConflict {
     pub condition: Option<String>,
     /// What is wrong with the combination.
     pub because: String,
-    /// What to write instead.
+    /// What to write instead. With `on_different_hosts`, `{host}` stands for one of the hosts.
     pub help: String,
 }
 
@@ -80,6 +84,9 @@ impl SettingConflict {
         }
         if !self.checks_keys() && self.keys_of != KeyScope::Service {
             return Err("`keys_of` needs `keys`".to_owned());
+        }
+        if self.with_jobs && self.on_different_hosts.is_empty() {
+            return Err("`with_jobs` needs `on_different_hosts`".to_owned());
         }
         if self.checks_keys() && !self.on_different_hosts.is_empty() {
             return Err("`keys` excludes `on_different_hosts`".to_owned());

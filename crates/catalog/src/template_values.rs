@@ -46,6 +46,12 @@ pub struct TemplateValues {
     pub endpoints: SharedValue<Vec<EndpointValues>>,
     /// All services of the cluster, by name.
     pub services: BTreeMap<String, OtherServiceValues>,
+    /// The values of the references that the service's `uses` and its connectors name, such as
+    /// `references["db.url"]`.
+    pub references: BTreeMap<String, String>,
+    /// The secret settings of the service's connectors, by the `NAME` of the `${sdtd:NAME}` that
+    /// stands for each.
+    pub connector_secrets: BTreeMap<String, String>,
 }
 
 /// What the security phase requires of an instance, and the files of its certificate.

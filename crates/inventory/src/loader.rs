@@ -2,7 +2,7 @@
 //!
 //! 1. The text is parsed as YAML, and its variables are replaced.
 //! 2. Apps become services, so that the later steps need no special case for them.
-//! 3. Each part is read by itself: hosts, services, topics, jobs, security.
+//! 3. Each part is read by itself: hosts, services, connectors, topics, jobs, security.
 //! 4. The rules between the parts are checked.
 //!
 //! Only a text that is not YAML, or not a map, ends this early. After any other error the reading
@@ -21,7 +21,9 @@ use crate::diagnostics::missing_space::explain_missing_space;
 use crate::model::cluster::Cluster;
 use crate::model::security::SecuritySwitch;
 use crate::read::reader::{InventoryReader, ReadContext, describe_value};
-use crate::read::{apps, firewall, folder_setting, hosts, jobs, security, services, topics};
+use crate::read::{
+    apps, charts, connectors, firewall, folder_setting, hosts, jobs, security, services, topics,
+};
 use crate::rules::cluster::check_rules;
 use crate::schema::keys;
 use crate::yaml::tree::{self, SourceSpan, YamlNode, YamlValue};
@@ -195,7 +197,7 @@ fn read_inventory(
         excluded_files: reader.excluded_files,
         findings: reader.findings,
     };
-    let mut cluster = read_cluster(&mut reader, &root);
+    let mut cluster = read_cluster(&mut reader, &root, &apps);
     let mut later_findings = reader.findings;
 
     if let Some(cluster) = &mut cluster {
@@ -226,7 +228,7 @@ fn substitute_in_sections(
         let references = match section.key.as_str() {
             // It only holds anchors. Their values are checked where an alias uses them.
             "x" => continue,
-            "jobs" => ReferencePolicy::Keep,
+            "jobs" | "connectors" => ReferencePolicy::Keep,
             "apps" => {
                 apps::escape_host_variables(&mut section.node);
                 ReferencePolicy::Keep
@@ -256,7 +258,11 @@ fn check_rules_with_all_ports(
 }
 
 /// Returns `None` only if the inventory is empty or not a map.
-fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Cluster> {
+fn read_cluster(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    apps: &apps::InventoryApps,
+) -> Option<Cluster> {
     if root.value == YamlValue::Null {
         let finding = Finding::error(ErrorCode::MissingKey, root.span, "the inventory is empty")
             .with_help("write one with `sdtd init`; it needs `cluster`, `hosts` and `services`");
@@ -271,7 +277,9 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     let name = read_cluster_name(reader, root);
     let prefix = read_prefix(reader, root);
     let hosts = hosts::read_hosts(reader, root);
-    let mut services = services::read_services(reader, root, &hosts);
+    let connectors = connectors::read_connectors(reader, root);
+    let references = Vec::from_iter(apps.references().chain(connectors.references()));
+    let mut services = services::read_services(reader, root, &hosts, &references);
     if let Some(prefix) = &prefix {
         for service in services.values_mut() {
             folder_setting::add_prefix_to_hashes(service, prefix);
@@ -280,7 +288,9 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
 
     let topics = topics::read_topics(reader, root, &services);
     let jobs = jobs::read_jobs(reader, root, &services);
-    let security = security::read_security(reader, root, &services);
+    let charts = charts::read_charts(reader, root, &services, &topics);
+    let mut security = security::read_security(reader, root, &services);
+    let connectors = connectors.complete(reader, &mut services, &topics, &mut security);
     let firewall = firewall::read_firewall(reader, root, &hosts, &services);
     let drills = read_drills_allowed(reader, root);
 
@@ -291,6 +301,8 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
         services,
         topics,
         jobs,
+        connectors,
+        charts,
         apps: BTreeMap::new(),
         security,
         firewall,

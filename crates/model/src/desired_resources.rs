@@ -1,4 +1,5 @@
-//! Topics and jobs as the inventory asks for them. Plans and drivers pass them on.
+//! Topics, connectors, charts and jobs as the inventory asks for them. Plans and drivers pass them
+//! on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -19,6 +20,40 @@ pub struct DesiredTopic {
     pub replication: i16,
     /// The topic's settings, by upstream key.
     pub config: BTreeMap<String, String>,
+}
+
+/// A plugin with its settings, which a service runs to carry data into or out of topics.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DesiredConnector {
+    /// The service that runs it.
+    pub service: ServiceName,
+    /// All its settings, by upstream key. They have no secrets: a secret or a reference stands
+    /// there as `${sdtd:NAME}`, which the service's instances replace.
+    pub config: BTreeMap<String, String>,
+}
+
+/// A chart of a number in the JSON messages of a topic.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ChartSpec {
+    /// Its title; empty for one that was put together on a page.
+    pub title: String,
+    /// The topic.
+    pub topic: String,
+    /// The field with the number. Dots separate nested fields.
+    pub value: String,
+    /// The field for each of whose values a line is drawn; empty for a single line.
+    pub by: String,
+    /// The conditions that a message must meet, each as `FIELD=VALUE`.
+    pub conditions: Vec<String>,
+    /// The seconds that it shows.
+    pub window_s: u64,
+}
+
+impl ChartSpec {
+    /// The default of [`Self::window_s`].
+    pub const DEFAULT_WINDOW_S: u64 = 900;
+    /// The limits of [`Self::window_s`]: a minute, and 30 days.
+    pub const WINDOWS_S: std::ops::RangeInclusive<u64> = 60..=30 * crate::units::DAY;
 }
 
 /// A user's program that a service keeps running.

@@ -85,6 +85,7 @@ pub const AREAS: &[(&str, &str)] = &[
     ("BENCH", "Benchmarks"),
     ("WATCH", "Dashboard and alerts"),
     ("JOB", "Jobs"),
+    ("CONNECTOR", "Connectors"),
     ("BACKUP", "Backup and restore"),
     ("SECURITY", "Security"),
     ("MOVE", "Data that moves between instances"),
@@ -519,6 +520,16 @@ error_codes! {
         cause: "An app or a service leaves a host on which it keeps data of its own, such as the files in `$APP_DATA`.",
         remedy: "Back them up if you need them, and add `--delete-data NAME` to `sdtd deploy`. `--yes` alone does not delete them.",
     }
+    NotHighlyAvailable "SDTD-PLAN-18" {
+        title: "A service is not highly available",
+        cause: "It has a single instance, or keeps its state on the disk of one host. That is enough to learn and to develop.",
+        remedy: "Nothing is needed. The message says what a failure of that host means, and whether the service can grow later.",
+    }
+    MembersNeedService "SDTD-PLAN-19" {
+        title: "The members of a role can't change without another service",
+        cause: "A single instance runs by itself. To hand its work or its data to another one, both need a service that coordinates them.",
+        remedy: "Have that service in the inventory while members join or leave. With one member left, a further deploy can remove it.",
+    }
 
     DataMissing "SDTD-DATA-01" {
         title: "The data of an instance are missing",
@@ -862,6 +873,12 @@ error_codes! {
         title: "The workers have no room for a job",
         cause: "A job needs more memory, cores or slots than the workers of its engine offer. It is only a warning if each job fits, but not all at once, since a job may end before the next one starts.",
         remedy: "Add workers, let each offer more, or let the job take less.",
+    }
+
+    ConnectorFailed "SDTD-CONNECTOR-01" {
+        title: "A connector does not work",
+        cause: "Its service refused its class or a setting, a task failed, or it can't reach the system that it reads or writes. The message says whether its earlier settings are back.",
+        remedy: "Correct the connector in the inventory, and deploy again. One that only waits for another system goes on by itself; `sdtd status` shows it.",
     }
 
     StoreFailed "SDTD-BACKUP-01" {

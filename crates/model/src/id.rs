@@ -82,6 +82,10 @@ name_type! {
     JobName
 }
 name_type! {
+    /// The name of a connector in the inventory.
+    ConnectorName
+}
+name_type! {
     /// The name with which a program logs in to a service.
     LoginName
 }

@@ -35,6 +35,8 @@ pub mod text_for_people;
 pub mod units;
 
 pub use clock::{unix_time_ms, unix_time_seconds};
-pub use desired_resources::{DesiredJob, DesiredTopic, JobDefinition, TopicKeys};
+pub use desired_resources::{
+    ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, JobDefinition, TopicKeys,
+};
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

@@ -13,8 +13,9 @@ use crate::format::{properties, xml};
 /// The text that replaces a secret.
 pub const DOTS: &str = "••••";
 
-/// A pattern for the words by which the name of a secret setting is recognized.
-const SECRET_WORDS: &str = r"passw(?:or)?d|passphrase|secret|jaas|token|webhook|credential|(?:keystore|private|api|access)[._-]?key";
+/// A pattern for the words by which the name of a secret setting is recognized. The last ones are
+/// how web APIs take their key in an address.
+const SECRET_WORDS: &str = r"passw(?:or)?d|passphrase|secret|jaas|token|webhook|credential|(?:keystore|private|api|access)[._-]?key|[?&](?:key|app_?id|app_?key)\b";
 
 /// A pattern for the password of a login in an address. People often leave a `/` or an `@` in it
 /// unescaped, so it reaches to the last `@`.
@@ -194,6 +195,13 @@ mod tests {
             assert_eq!(mask_line(&line), "url db://me:••••@host/shop");
             assert_eq!(star_out_secrets(&line), "url db://me:***@host/shop");
         }
+    }
+
+    #[test]
+    fn the_key_in_the_query_of_an_address_is_a_secret() {
+        let address = "https://host/now?q=lyon&appid=abc";
+        assert_eq!(mask_all(address), "https://host/now?q=lyon&appid=••••");
+        assert_eq!(mask_all("db://host?keyspace=a"), "db://host?keyspace=a");
     }
 
     #[test]

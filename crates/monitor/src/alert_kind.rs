@@ -31,6 +31,10 @@ pub enum AlertKind {
     PartitionsOffline,
     /// Partitions have replicas that are not in sync.
     ReplicasMissing,
+    /// A connector carries no data: a task has failed, keeps trying, or has no worker.
+    ConnectorDown,
+    /// A connector has lately put bad messages aside.
+    ConnectorRejects,
     /// A host's root file system can't be written to.
     RootReadOnly,
     /// The kernel has counted errors of a disk or of its file system.
@@ -73,7 +77,7 @@ pub struct AlertDefinition {
 
 impl AlertKind {
     /// All kinds, causes first.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::HostDown,
         Self::HostRefuses,
         Self::InstanceDown,
@@ -81,6 +85,8 @@ impl AlertKind {
         Self::InstanceUnhealthy,
         Self::PartitionsOffline,
         Self::ReplicasMissing,
+        Self::ConnectorDown,
+        Self::ConnectorRejects,
         Self::RootReadOnly,
         Self::DiskErrors,
         Self::UnderVoltage,
@@ -134,6 +140,16 @@ impl AlertKind {
                 300,
                 "Partitions with a replica out of sync: {value}",
                 "`sdtd status` shows which broker is behind.",
+            ),
+            Self::ConnectorDown => (
+                60,
+                "Connector {subject} carries no data",
+                "One that is retrying goes on by itself. `sdtd deploy` restarts one that has failed.",
+            ),
+            Self::ConnectorRejects => (
+                0,
+                "Connector {subject} puts bad messages aside",
+                "The other messages go on. `sdtd status` says where the bad ones are.",
             ),
             Self::RootReadOnly => (
                 0,

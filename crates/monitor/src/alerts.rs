@@ -17,6 +17,7 @@ use sdtd_model::format::shell::quote_if_needed;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{group_digits, join_first};
 use sdtd_model::units::DAY;
+use sdtd_plan_model::connector_model::{ConnectorState, ObservedConnector};
 
 use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
 use crate::board::BoardSigns;
@@ -116,6 +117,10 @@ impl Alert {
                 snapshot.topics.is_empty() && !snapshot.missing.is_empty()
             }
             AlertKind::GroupFallsBehind => !snapshot.missing.is_empty(),
+            AlertKind::ConnectorDown | AlertKind::ConnectorRejects => {
+                let mut statuses = snapshot.instances.iter().flat_map(|one| &one.status);
+                statuses.all(|status| status.connectors.is_none())
+            }
             AlertKind::MetricAboveLimit => {
                 instance.is_some_and(|instance| instance.metrics.is_empty())
             }
@@ -226,6 +231,12 @@ impl AlertTracker {
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, now: u64) {
         let mut alerts = list_outages(snapshot);
         alerts.extend(list_partition_alerts(snapshot));
+        alerts.extend(
+            snapshot
+                .connectors()
+                .iter()
+                .filter_map(find_connector_alert),
+        );
         alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
         for host in &snapshot.hosts {
             alerts.extend(self.track_free_space(host, now));
@@ -381,6 +392,19 @@ pub(crate) fn list_board_alerts(host: &HostName, signs: &BoardSigns) -> Vec<Aler
         }));
     }
     alerts
+}
+
+fn find_connector_alert(connector: &ObservedConnector) -> Option<Alert> {
+    let kind = match connector.state {
+        // Somebody wanted that pause.
+        ConnectorState::Running | ConnectorState::Paused => return None,
+        ConnectorState::Rejecting => AlertKind::ConnectorRejects,
+        _ => AlertKind::ConnectorDown,
+    };
+    Some(Alert {
+        cause: connector.detail.clone(),
+        ..Alert::new(kind, &connector.name)
+    })
 }
 
 fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> Alert {

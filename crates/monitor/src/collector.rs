@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::view::cluster_description::{HostDescription, RoleMetrics};
+use sdtd_plan_model::connector_model::{ObservedConnector, join_reports};
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
 use sdtd_run::{Observed, Session};
@@ -52,6 +53,15 @@ impl ClusterSnapshot {
     pub fn find_silence_cause(&self, source: &str) -> Option<&str> {
         let missing = self.missing.iter().find(|missing| missing.source == source);
         missing.map(|missing| missing.cause.as_str())
+    }
+
+    /// Returns the connectors as the workers that answer report them, sorted by name.
+    #[must_use]
+    pub fn connectors(&self) -> Vec<ObservedConnector> {
+        join_reports(self.instances.iter().flat_map(|instance| {
+            let reports = instance.status.iter().flat_map(|one| &one.connectors);
+            reports.flatten().map(|report| (&instance.id.host, report))
+        }))
     }
 
     /// Returns the partitions of all topics, including internal ones.

@@ -12,6 +12,8 @@ use crate::host_usage::{HostUsage, ProcessState};
 
 /// The number of points that are kept.
 const POINT_CAPACITY: usize = 900;
+/// The number of topics whose rates are kept.
+const TOPIC_CAPACITY: usize = 200;
 /// The number of events that are kept.
 const EVENT_CAPACITY: usize = 100;
 
@@ -144,6 +146,8 @@ pub struct InstanceTransition {
 pub struct ClusterTimeline {
     /// The points, the oldest first.
     pub points: VecDeque<ChartPoint>,
+    /// The new messages per second of each topic at the times of the last points, the oldest first.
+    topic_rates: BTreeMap<String, VecDeque<Option<f32>>>,
     /// The transitions, the oldest first.
     pub transitions: VecDeque<InstanceTransition>,
     /// The last state and the last known role of each instance.
@@ -156,6 +160,7 @@ impl ClusterTimeline {
         if self.points.back().is_none_or(|point| point.time < time) {
             self.points
                 .push_back(ChartPoint::of_snapshot(snapshot, time));
+            self.add_topic_rates(snapshot);
         }
 
         for instance in &snapshot.instances {
@@ -170,6 +175,26 @@ impl ClusterTimeline {
             .drain(..self.points.len().saturating_sub(POINT_CAPACITY));
         self.transitions
             .drain(..self.transitions.len().saturating_sub(EVENT_CAPACITY));
+    }
+
+    /// Returns the rate of a topic's new messages at each of the points, the newest first.
+    pub fn topic_rates(&self, topic: &str) -> impl Iterator<Item = Option<f32>> {
+        let rates = self.topic_rates.get(topic).into_iter().flatten();
+        rates.rev().copied().chain(std::iter::repeat(None))
+    }
+
+    fn add_topic_rates(&mut self, snapshot: &ClusterSnapshot) {
+        for topic in &snapshot.topics {
+            if self.topic_rates.len() < TOPIC_CAPACITY {
+                self.topic_rates.entry(topic.name.clone()).or_default();
+            }
+        }
+        self.topic_rates.retain(|name, rates| {
+            let topic = snapshot.topics.iter().find(|topic| topic.name == *name);
+            rates.push_back(topic.and_then(|topic| Some(topic.messages_per_s? as f32)));
+            rates.drain(..rates.len().saturating_sub(POINT_CAPACITY));
+            topic.is_some() || rates.iter().any(Option::is_some)
+        });
     }
 
     fn add_transitions(&mut self, instance: &InstanceSnapshot, time: u64) {

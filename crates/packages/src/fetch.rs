@@ -98,9 +98,24 @@ impl PackageCache {
                 texts,
                 others,
                 links,
+                locks,
             } => {
-                let origin = format!("catalog ({} files)", texts.len() + others.len());
-                self.pack_files(texts, others, links, &place, origin).await
+                let mut files = others.clone();
+                let mut downloads = Vec::new();
+                for (folder, lock) in locks {
+                    let work = create_work_folder(&self.cache)?;
+                    let lock = JarLockFile::parse(lock)?;
+                    let maven = self.maven_client();
+                    let jars = maven.fetch_jars(&lock, folder, work.path(), progress).await;
+                    for (path, jar) in jars.map_err(|failure| failure.error)? {
+                        files.insert(path.display().to_string(), jar);
+                    }
+                    // The jars must stay until they are packed.
+                    downloads.push(work);
+                }
+
+                let origin = format!("catalog ({} files)", texts.len() + files.len());
+                self.pack_files(texts, &files, links, &place, origin).await
             }
             PackageSource::OwnProgram => {
                 let program = find_own_program(package_request.arch)?;
@@ -261,6 +276,13 @@ impl PackageCache {
         }
     }
 
+    fn maven_client(&self) -> MavenClient {
+        MavenClient {
+            program: self.maven.clone(),
+            offline: !self.may_use_network() || self.maven_down.load(Ordering::Relaxed),
+        }
+    }
+
     /// Packs a lock file's jars below the folder `into`, as the cache file `place`.
     async fn assemble_jars(
         &self,
@@ -269,12 +291,7 @@ impl PackageCache {
         place: &Path,
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
-        let offline = !self.may_use_network() || self.maven_down.load(Ordering::Relaxed);
-        let maven = MavenClient {
-            program: self.maven.clone(),
-            offline,
-        };
-
+        let maven = self.maven_client();
         let work = create_work_folder(&self.cache)?;
         let assembled = maven
             .assemble_package(lock, into, work.path(), progress)

@@ -61,7 +61,7 @@ impl MavenCoordinate {
     }
 
     /// The parts end up in file names and in XML, so only harmless characters are allowed.
-    fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split(':').collect();
         let fits = |part: &&str| {
             !part.is_empty()
@@ -137,7 +137,8 @@ impl JarLockFile {
     }
 
     /// Returns the lock file's text without comments and in a fixed order, to compare packages.
-    pub(crate) fn canonical_text(&self) -> String {
+    #[must_use]
+    pub fn canonical_text(&self) -> String {
         self.jars
             .iter()
             .map(|jar| format!("{} {}\n", jar.coordinate, jar.sha256))

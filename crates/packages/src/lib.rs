@@ -33,6 +33,7 @@ mod fetch;
 mod file_checksums;
 mod go_program;
 mod jar_lock_file;
+mod jar_roots;
 mod jdk;
 mod jlink;
 mod local_tools;
@@ -53,7 +54,8 @@ pub mod wheels;
 
 pub use error::{FailedSource, PackageError};
 pub use file_checksums::file_checksums;
-pub use jar_lock_file::JarLockError;
+pub use jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
+pub use jar_roots::JarRoots;
 pub use local_tools::LocalTool;
 pub use obstacle::PackageObstacle;
 pub use package_cache::PackageCache;

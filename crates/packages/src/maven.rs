@@ -69,6 +69,23 @@ impl MavenClient {
         work: &Path,
         progress: ProgressListener<'_>,
     ) -> Result<(), MavenFailure> {
+        let tree = self.fetch_jars(lock, into, work, progress).await?;
+        let out = work.join("package");
+        let packed = super::cache_files::run_blocking(move || {
+            archive_writer::write_file(&out, |file| archive_writer::write_tar(&tree, file))
+        });
+        Ok(packed.await?)
+    }
+
+    /// Downloads a lock file's jars into `work` and verifies them. Returns them as entries below
+    /// the folder `into`.
+    pub(crate) async fn fetch_jars(
+        &self,
+        lock: &JarLockFile,
+        into: &str,
+        work: &Path,
+        progress: ProgressListener<'_>,
+    ) -> Result<archive_writer::ArchiveTree, MavenFailure> {
         let jars = work.join("jars");
         let pom = work.join("pom.xml");
         fs::write(&pom, render_pom(lock, &jars)).map_err(PackageError::io(&pom))?;
@@ -83,16 +100,12 @@ impl MavenClient {
 
         let lock = lock.clone();
         let into = PathBuf::from(into);
-        let out = work.join("package");
-        let packed = super::cache_files::run_blocking(move || {
-            let tree = check_jars(&lock, &jars, &into)?;
-            archive_writer::write_file(&out, |file| archive_writer::write_tar(&tree, file))
-        });
-        Ok(packed.await?)
+        let checked = super::cache_files::run_blocking(move || check_jars(&lock, &jars, &into));
+        Ok(checked.await?)
     }
 
     /// Runs Maven on the `pom.xml` that is in `work` already.
-    async fn run_maven(
+    pub(crate) async fn run_maven(
         &self,
         goal: &str,
         lock: &JarLockFile,

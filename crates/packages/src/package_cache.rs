@@ -433,6 +433,7 @@ impl PackageCache {
                 texts,
                 others,
                 links,
+                locks,
             } => {
                 let mut states = Vec::new();
                 for (name, file) in others {
@@ -440,7 +441,7 @@ impl PackageCache {
                         cached_checksum::length_and_mtime(file).map_err(PackageError::io(file))?;
                     states.push((name, state));
                 }
-                (format!("{texts:?} {states:?} {links:?}"), "tar")
+                (format!("{texts:?} {states:?} {links:?} {locks:?}"), "tar")
             }
             PackageSource::OwnProgram => {
                 let program = find_own_program(package_request.arch)?;

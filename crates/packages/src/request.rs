@@ -133,6 +133,9 @@ pub enum PackageSource {
         /// The targets of symbolic links, by path.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         links: BTreeMap<String, PathBuf>,
+        /// The texts of lock files, by the folder that gets their jars from a Maven repository.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        locks: BTreeMap<String, String>,
     },
     /// The running program as `bin/sdtd`, for the operator's own architecture.
     OwnProgram,

@@ -10,11 +10,12 @@
 //!    what the planner and the hosts must agree on.
 //! 2. [`ResourceChange`]s, which drivers make in running services ([`service_change`],
 //!    [`dynamic_config`]). Hosts keep those that are not finished ([`move_records`]).
-//! 3. Changes of jobs ([`job_model`]).
+//! 3. Changes of jobs ([`job_model`]) and of connectors ([`connector_model`]).
 //!
 //! The plan's [`ClusterView`] tells probes and drivers where the instances are. See
 //! `docs/design/planning.md`.
 
+pub mod connector_model;
 pub mod dynamic_config;
 pub mod job_model;
 mod ledger_removals;

@@ -76,18 +76,19 @@ impl Plan {
         self.waves.is_empty()
     }
 
-    /// Returns the number of steps on hosts, of changes by drivers and of changes of jobs.
+    /// Returns the number of steps on hosts, of changes by drivers, and of changes of jobs and
+    /// connectors.
     #[must_use]
     pub fn step_count(&self) -> usize {
         let in_wave = |w: &Wave| w.batches.iter().map(|b| b.steps.len()).sum::<usize>();
         self.waves
             .iter()
-            .map(|w| in_wave(w) + w.resources.len() + w.jobs.len())
+            .map(|w| in_wave(w) + w.resources.len() + w.jobs.len() + w.connectors.len())
             .sum()
     }
 }
 
-/// A part of a plan: steps on hosts, then changes by drivers, then changes of jobs.
+/// A part of a plan: steps on hosts, then changes by drivers, then changes of jobs and connectors.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Wave {
     /// What it does, for people; unique in a plan.
@@ -132,6 +133,9 @@ pub struct Wave {
     /// Changes of jobs, one after another. A failed one does not prevent the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<JobChange>,
+    /// Changes of connectors, in the same way.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub connectors: Vec<crate::connector_model::ConnectorChange>,
 }
 
 /// Identifies a role by its service's name and its own, written `service.role`.

@@ -2,13 +2,13 @@
 //!
 //! A plan has these parts, each of which waits for all before it:
 //!
-//! 1. Jobs stop that must not run during the change.
+//! 1. Jobs stop that must not run during the change, and connectors are removed.
 //! 2. Services that have left the inventory stop, and lose their units and files. If the cluster
 //!    was carried to another network, all others stop too.
 //! 3. The phases: one for each value of a migration or each security step, and usually a single
 //!    one. A phase consists of stages, which `stage_planner.rs` plans.
 //! 4. What is left of removed services is deleted.
-//! 5. Jobs start.
+//! 5. Connectors are created and changed, and jobs start.
 //!
 //! Each part is planned from the facts that the parts before it will leave behind. A refusal
 //! anywhere refuses the whole plan, so nothing changes unless the way to the end is known.
@@ -31,6 +31,7 @@ use crate::check::exposure::exposure_warning;
 use crate::check::memory_budget::memory_budgets;
 use crate::check::placement_conflicts::placement_conflicts;
 use crate::check::security_notes::pending_security_notes;
+use crate::check::single_instances::{single_instance_notes, uncoordinated_change_refusals};
 use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::DesiredFile;
 use crate::desired::initialized_data::InitializedData;
@@ -41,6 +42,7 @@ use crate::hosts::renamed;
 use crate::input::plan_basis::plan_basis;
 use crate::input::roll_options;
 use crate::input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
+use crate::operations::connectors::{connector_change_waves, connector_removal_waves};
 use crate::operations::jobs::{job_start_waves, job_stop_waves};
 use crate::operations::relocation;
 use crate::operations::schedule::append_waves;
@@ -106,7 +108,8 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         debug!(%host, "the plan leaves out a host that is unreachable");
     }
 
-    let mut plan = empty_plan(&phases, input);
+    let mut plan = empty_plan(&phases, input)?;
+    append_waves(&mut plan.waves, connector_removal_waves(input));
     append_waves(&mut plan.waves, job_stop_waves(input)?);
 
     let mut facts = Cow::Borrowed(input.facts);
@@ -155,7 +158,12 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         }
     }
     append_in_sequence(&mut plan, service_removal::rollback_end_wave(input));
-    append_waves(&mut plan.waves, job_start_waves(input));
+    // In one part of the plan, so that a connector that fails keeps no job from starting.
+    let connectors = connector_change_waves(input, &plan.view);
+    append_waves(
+        &mut plan.waves,
+        [connectors, job_start_waves(input)].concat(),
+    );
 
     warnings.retain(|check| is_worth_a_warning(check, input, &plan));
     plan.warnings
@@ -307,7 +315,7 @@ pub fn assumed_facts(cluster: &Cluster) -> Facts {
 }
 
 /// Creates a plan without waves, but with the view, warnings, notes and memory budgets for its end.
-fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
+fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let cluster = phases
         .last()
         .map_or(input.cluster, |phase| phase.cluster.as_ref());
@@ -327,13 +335,17 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     left.extend(pending_security_notes(&cluster.security));
 
     let view = view_of_placement(at_end, &placement);
-    Plan {
+    let trees = PackageTrees::new();
+    let context = render_context(at_end, &placement, &trees);
+    let new_instances = unrecorded_instances(input, &placement);
+    warnings.extend(single_instance_notes(&context, &new_instances)?);
+    Ok(Plan {
         warnings,
         left,
-        memory: memory_budgets(&render_context(at_end, &placement, &PackageTrees::new())),
-        new_instances: unrecorded_instances(input, &placement),
+        memory: memory_budgets(&context),
+        new_instances,
         ..Plan::new(plan_basis(input), view, Vec::new())
-    }
+    })
 }
 
 fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet<InstanceId> {
@@ -426,6 +438,7 @@ fn add_phase(
 fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
     let mut refused = placement.refused.clone();
     refused.extend(unreachable_host_refusals(input, placement));
+    refused.extend(uncoordinated_change_refusals(input, placement));
     refused.extend(host_replacement::replacement_refusals(input, placement));
     refused.extend(renamed::mistaken_name_refusals(input.cluster, input.facts));
     refused.extend(placement_conflicts(input, placement, |spec| &spec.refuses));

@@ -13,7 +13,7 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::HostName;
+use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
 use crate::check;
@@ -62,7 +62,8 @@ pub(super) fn scaling_pause_warning(stage: &ScalingStage, waves: &[Wave]) -> Opt
         .flat_map(|wave| &wave.batches)
         .flat_map(|batch| &batch.steps)
         .any(|step| matches!(step, Step::Unit { to, .. } if *to == UnitChange::Restart));
-    if !restarts {
+    let placement = &stage.placement;
+    if !restarts || placement.joining.is_empty() && placement.leaving.is_empty() {
         return None;
     }
 
@@ -271,8 +272,8 @@ fn stage_waves(
     }
 
     // What follows changes operations that were found above, so it must come last.
-    for app in input.cluster.apps.keys() {
-        found.move_behind_resources(app);
+    for client in clients_of_resources(input) {
+        found.move_behind_resources(client);
     }
     mark_security_step(stage, &mut found);
     let selected = &input.options.instances_to_roll_back;
@@ -283,6 +284,24 @@ fn stage_waves(
 
     let waves = schedule(found.operations, context.facts);
     Ok((waves, found.unchanged))
+}
+
+/// Returns the services that start after topics and users exist: apps, those that declare some of
+/// their own, and all that need one of these.
+fn clients_of_resources(input: PlanInput<'_>) -> Vec<&ServiceName> {
+    let mut clients = Vec::new();
+    for (name, service) in &input.cluster.services {
+        let declares_some = input.catalog.service_folder(name).is_some_and(|folder| {
+            folder.descriptor.login.is_some() || !folder.descriptor.own_topics.is_empty()
+        });
+        if declares_some
+            || input.cluster.apps.contains_key(name)
+            || service.needs.iter().any(|need| clients.contains(&need))
+        {
+            clients.push(name);
+        }
+    }
+    clients
 }
 
 /// The records at the start still name the leaving instances, so that the next run finds them if

@@ -5,6 +5,7 @@
 //!   into messages, and a [`message_feeder`] paces them.
 //! - `consume`: a [`message_filter`] selects messages, and [`message_text`] writes them as lines.
 //! - `groups reset`: [`offset_reset`] plans the new offsets.
+//! - The dashboard: a [`value_chart`] has the recent values of a field.
 //! - `bench`: [`mod@bench`] generates load, measures it, and names what limits the cluster.
 //!
 //! See `docs/design/live-cluster.md`.
@@ -17,3 +18,4 @@ pub mod message_text;
 pub mod offset_reset;
 pub mod quantities;
 pub mod samples;
+pub mod value_chart;

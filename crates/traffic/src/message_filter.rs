@@ -34,20 +34,32 @@ impl FromStr for FieldCondition {
 }
 
 impl FieldCondition {
-    /// Whether the field at `path` below `value` has the wanted value. A dot in the path may
-    /// separate two names or be part of one, as in `container.id`.
-    fn holds_below(&self, value: &Value, path: &str) -> bool {
-        let child = |name: &str| match value {
-            Value::Array(items) => items.get(name.parse::<usize>().ok()?),
-            _ => value.get(name),
-        };
+    /// Whether a message's JSON has the field with the wanted value.
+    #[must_use]
+    pub fn holds_for(&self, document: &Value) -> bool {
         let is_wanted = |field: &Value| *field == self.text || Some(field) == self.literal.as_ref();
-
-        child(path).is_some_and(is_wanted)
-            || path.match_indices('.').any(|(dot, _)| {
-                child(&path[..dot]).is_some_and(|inner| self.holds_below(inner, &path[dot + 1..]))
-            })
+        // jq's paths begin with a dot.
+        [self.path.as_str(), self.path.trim_start_matches('.')]
+            .into_iter()
+            .any(|path| find_field(document, path, &is_wanted).is_some())
     }
+}
+
+/// Returns the first field at `path` below `value` that `accepts` takes. A dot in the path may
+/// separate two names or be part of one, as in `container.id`.
+pub(crate) fn find_field<'a>(
+    value: &'a Value,
+    path: &str,
+    accepts: &impl Fn(&Value) -> bool,
+) -> Option<&'a Value> {
+    let child = |name: &str| match value {
+        Value::Array(items) => items.get(name.parse::<usize>().ok()?),
+        _ => value.get(name),
+    };
+    child(path).filter(|field| accepts(field)).or_else(|| {
+        let mut dots = path.match_indices('.');
+        dots.find_map(|(dot, _)| find_field(child(&path[..dot])?, &path[dot + 1..], accepts))
+    })
 }
 
 /// What a filter makes of a message.
@@ -98,12 +110,7 @@ impl MessageFilter {
             return FilterVerdict::NotJson;
         };
 
-        // jq's paths begin with a dot.
-        let has_fields = self.fields.iter().all(|field| {
-            field.holds_below(&document, &field.path)
-                || field.holds_below(&document, field.path.trim_start_matches('.'))
-        });
-        match has_fields {
+        match self.fields.iter().all(|field| field.holds_for(&document)) {
             true => FilterVerdict::Match,
             false => FilterVerdict::Mismatch,
         }

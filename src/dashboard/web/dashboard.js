@@ -146,7 +146,125 @@
     }
   }
 
+  // Charts of the values in messages
+
+  /** The number of colors for lines that the style sheet has. */
+  const LINE_COLORS = 10;
+  let valueCharts = [];
+  let values;
+
+  /** Formats a value of a message with the digits that tell it from its neighbors. */
+  function formatNumber(value) {
+    return value?.toLocaleString(root.lang, { maximumSignificantDigits: 8 }) ?? "–";
+  }
+
+  /** Writes each line's value at the pointer, or its newest one, into the legend. */
+  function showLineValues({ plot, figure }) {
+    const index = plot.cursor.idx ?? plot.data[0].length - 1;
+    figure.querySelectorAll(".legend b").forEach((label, series) => {
+      label.textContent = formatNumber(plot.data[series + 1].findLast((value, at) => at <= index && value !== null));
+    });
+  }
+
+  /** Creates the plot and the legend of a chart anew, for the lines that it has now. */
+  function createValuePlot(chart) {
+    const { figure, lines } = chart;
+    const target = figure.querySelector(".plot");
+    const axis = { stroke: () => themeColor("faint"), ticks: { show: false }, font: "12px system-ui, sans-serif", gap: 6 };
+    const formatTick = (time, step) => {
+      if (step >= 86400) return new Date(time * 1000).toLocaleDateString(root.lang, { day: "numeric", month: "short" });
+      return formatTime(time).slice(0, step < 60 ? 8 : 5);
+    };
+    const options = {
+      width: target.clientWidth,
+      height: target.clientHeight,
+      padding: [10, 28, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, drag: { x: false, y: false } },
+      // A young topic fills the width, instead of a corner of the window.
+      scales: { x: { range: (_, first) => [Math.max(chart.now - chart.window, Math.min(first ?? 0, chart.now - 60)), chart.now] } },
+      axes: [
+        { ...axis, size: 32, gap: 11, space: 80, grid: { show: false }, values: (_, times, __, ___, step) => times.map((time) => formatTick(time, step)) },
+        { ...axis, size: (_, texts) => 16 + 7 * Math.max(3, ...(texts ?? []).map((text) => text.length)), grid: { stroke: () => themeColor("line"), width: 1 }, values: (_, ticks) => ticks.map(formatNumber) },
+      ],
+      series: [{}, ...[...lines.values()].map(({ color, points }) => ({
+        stroke: () => themeColor(`line-${color}`),
+        width: 2,
+        spanGaps: true,
+        points: { show: () => points.size < 20, size: 5, fill: () => themeColor(`line-${color}`) },
+      }))],
+      hooks: { setCursor: [() => chart.plot && showLineValues(chart)] },
+    };
+    chart.plot?.destroy();
+    chart.plot = null;
+    chart.plot = new uPlot(options, [[], ...[...lines].map(() => [])], target);
+
+    figure.querySelector(".legend").replaceChildren(...[...lines].map(([name, { color }]) => {
+      const item = document.createElement("li");
+      item.style.setProperty("--tone", `var(--line-${color})`);
+      item.append(`${name} `, document.createElement("b"));
+      return item;
+    }));
+  }
+
+  /** Adds the points of an update to a chart, and draws it. A line keeps its color as long as it exists. */
+  function updateValueChart(chart, update) {
+    const { lines } = chart;
+    let hasOtherLines = !chart.plot;
+    for (const name of lines.keys()) if (!Object.hasOwn(update.lines, name)) hasOtherLines = lines.delete(name);
+    for (const [name, added] of Object.entries(update.lines)) {
+      if (!lines.has(name)) {
+        const used = [...lines.values()].map((line) => line.color);
+        lines.set(name, { color: [...Array(LINE_COLORS).keys()].find((color) => !used.includes(color)), points: new Map() });
+        hasOtherLines = true;
+      }
+      const { points } = lines.get(name);
+      for (const [time, value] of added) points.set(time, value);
+      for (const time of points.keys()) if (time < update.now - update.window - 1) points.delete(time);
+    }
+
+    Object.assign(chart, { now: update.now, window: update.window });
+    if (hasOtherLines) createValuePlot(chart);
+    const all = [...lines.values()].map((line) => line.points);
+    const times = [...new Set(all.flatMap((points) => [...points.keys()]))].sort((a, b) => a - b);
+    chart.plot.setData([times, ...all.map((points) => times.map((time) => points.get(time) ?? null))]);
+    showLineValues(chart);
+    chart.figure.querySelector(".note").replaceChildren(parseHtml(update.note));
+  }
+
+  /** Prepares the figure of a chart, whose plot comes with its first update. */
+  function createValueChart(figure) {
+    const [chart, target] = [{ figure, lines: new Map() }, figure.querySelector(".plot")];
+    new ResizeObserver(() => chart.plot?.setSize({ width: target.clientWidth, height: target.clientHeight })).observe(target);
+    return chart;
+  }
+
+  /** Opens the one stream of all charts of values on the page, while the tab is visible. */
+  function followValues() {
+    values?.close();
+    if (document.hidden || !valueCharts.length) return;
+    values = new EventSource(`chart-values${location.search}`);
+    values.onmessage = (event) => {
+      const all = JSON.parse(event.data);
+      // A deploy has changed the charts of the inventory.
+      if (all.length && all.length !== valueCharts.length) return location.reload();
+      all.forEach((update, index) => updateValueChart(valueCharts[index], update));
+    };
+  }
+
   // Live parts
+
+  /** Fetches a part for which brokers must be asked, and again until it is there. */
+  async function loadPart(element) {
+    for (;;) {
+      const response = await fetch(`${element.dataset.source}${location.search}`).catch(() => null);
+      const text = (await response?.text()) ?? "";
+      if (response?.ok) element.replaceChildren(parseHtml(text));
+      else element.firstElementChild.textContent = text;
+      if (response?.ok && !element.querySelector("[data-again]")) return;
+      await new Promise((resolve) => setTimeout(resolve, 3000));
+    }
+  }
 
   let updates;
   let lastUpdate = Date.now();
@@ -155,16 +273,17 @@
   /** Opens the page's stream of updates while the tab is visible: a browser has only six connections to a server. */
   function followUpdates() {
     updates?.close();
+    followValues();
     if (document.hidden) return;
     lastOpened = Date.now();
     updates = new EventSource(`${page}.events${location.search}`);
-    updates.onopen = async () => charts.length && addToCharts(await (await fetch("charts")).json());
+    updates.onopen = async () => charts.length && addToCharts(await (await fetch(`chart-points${location.search}`)).json());
     // The browser gives up only if the server refuses, as one does that was started again and wants a new token.
-    updates.onerror = async () => updates.readyState === EventSource.CLOSED && (await fetch("charts")).status === 401 && location.reload();
+    updates.onerror = async () => updates.readyState === EventSource.CLOSED && (await fetch("chart-points")).status === 401 && location.reload();
     updates.addEventListener("parts", (event) => {
       morphParts(parseHtml(event.data).children);
       // Forms that were rendered before the hosts answered have nothing to choose from.
-      const hasEmptyForms = document.body.dataset.connected === "0" && document.querySelector("select");
+      const hasEmptyForms = document.body.dataset.connected === "0" && document.querySelector("select, #value-charts");
       if (hasEmptyForms && byId("status").dataset.connected === "1") location.reload();
     });
     updates.addEventListener("charts", (event) => {
@@ -218,12 +337,13 @@
     };
   }
 
-  /** Sends the form of an action, and shows why if the server refuses it. */
+  /** Sends the form of an action and goes to its plan, or shows why the server refuses it. */
   async function submitAction(event) {
     const form = event.target;
     if (form.method !== "post") return;
     event.preventDefault();
     const response = await postForm(form.getAttribute("action"), new FormData(form, event.submitter));
+    if (response.ok && page !== "actions") return location.assign("actions");
     byId("refusal").textContent = await response.text();
     byId("refusal").hidden = response.ok;
     scrollTo(0, 0);
@@ -239,7 +359,7 @@
     const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
     root.dataset.theme = isDark ? "light" : "dark";
     savePreference("theme", root.dataset.theme);
-    for (const { plot } of charts) plot.redraw();
+    for (const { plot } of [...charts, ...valueCharts]) plot?.redraw();
   }
 
   let previousKey;
@@ -247,7 +367,7 @@
   /** Handles `/` for the filter, `?` for the list of keys, and `g` with a letter for a page. */
   function handleKey(event) {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
-    if (event.target.matches("input, select")) return void (event.key === "Escape" && event.target.blur());
+    if (event.target.matches("input, select, textarea")) return void (event.key === "Escape" && event.target.blur());
     const link = previousKey === "g" && [...document.querySelectorAll("nav a")].find((link) => link.dataset.key === event.key);
     previousKey = event.key;
     if (link) link.click();
@@ -263,6 +383,9 @@
   }
   if (location.hash.startsWith("#token=")) history.replaceState(null, "", location.pathname + location.search);
   charts = [...document.querySelectorAll(".chart")].map(createChart);
+  valueCharts = [...document.querySelectorAll(".value-chart")].map(createValueChart);
+  document.querySelectorAll("[data-source]").forEach(loadPart);
+  document.addEventListener("change", (event) => event.target.matches("#chart-form select") && event.target.form.submit());
   followUpdates();
   setInterval(checkSilence, 1000);
   if (byId("log-lines")) followLogs();

@@ -10,10 +10,11 @@ import java.util.*;
 import java.util.zip.*;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
+import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.node.ObjectNode;
 
 /**
  * Runs jobs through Flink's REST API. The ID of a run is Flink's job ID. JobManagers forget jobs that have ended, so
- * their results and their last checkpoints are read from HDFS.
+ * their results and their last checkpoints are read from the storage.
  */
 public final class FlinkAgent extends JobAgent {
     /** The states of runs that have ended, by Flink's names for job states and job results. */
@@ -23,18 +24,51 @@ public final class FlinkAgent extends JobAgent {
     private String jobManager;
 
     FlinkAgent() throws IOException {
-        super("hdfs:///flink/jobs");
     }
 
     public static void main(String[] arguments) throws Exception {
         if (arguments.length == 0) {
             new FlinkAgent().serveRequests();
+        } else if (arguments[0].equals("resume")) {
+            new FlinkAgent().resumeJobs();
+            return;
         }
         try {
             System.out.println(new FlinkAgent().runTestJob());
         } catch (Exception error) {
             summarizeError(error.toString()).forEach(System.out::println);
             System.exit(1);
+        }
+    }
+
+    /** Submits each run again that a JobManager without ZooKeeper has forgotten, from its last checkpoint. */
+    private void resumeJobs() throws Exception {
+        var records = storage.findFiles(root + "/*/record.json");
+        for (int attempt = 0; records.length > 0 && jobManager == null; attempt++) {
+            try {
+                findJobManager();
+            } catch (Refusal starting) {
+                if (attempt == 300) {
+                    throw starting;
+                }
+                Thread.sleep(1000);
+            }
+        }
+
+        for (var file : records) {
+            var record = JSON.readTree(storage.readText(file.getPath()));
+            var job = file.getPath().getParent().getName();
+            var status = fetchStatus(new Run(job, record.path("run")));
+            // A savepoint among its checkpoints is from a stop. The next deploy decides about a run on trial.
+            boolean wasStopped = status.restore_point != null && status.restore_point.contains("/savepoint-");
+            if (record.path("phase").asText().equals("accepted") && status.state.equals("absent") && !wasStopped) {
+                var run = (ObjectNode) record.path("run");
+                try {
+                    submitRun(new Run(job, status.restore_point == null ? run : run.put("from", status.restore_point)));
+                } catch (Refusal | IOException error) {
+                    System.err.println("ERROR: job " + job + " was not submitted again: " + error.getMessage());
+                }
+            }
         }
     }
 
@@ -111,8 +145,27 @@ public final class FlinkAgent extends JobAgent {
 
     /** Returns the result that Flink stored when the run ended; a missing node if there is none. */
     private JsonNode readResult(Run run) throws IOException {
-        var files = storage.findFiles("/flink/results/" + run.id + "*.json");
-        return files.length == 0 ? JSON.missingNode() : JSON.readTree(storage.readText(files[0].getPath())).path("result");
+        var files = storage.findFiles(STORAGE + "/results/" + run.id + "*.json");
+        return files.length == 0 ? readArchivedResult(run) : JSON.readTree(storage.readText(files[0].getPath())).path("result");
+    }
+
+    /** Returns the same from the archive, which has the last answers of the API about a job. */
+    private JsonNode readArchivedResult(Run run) throws IOException {
+        var result = JSON.createObjectNode();
+        // Later versions of Flink sort them by cluster and application.
+        var files = new ArrayList<>(List.of(storage.findFiles(STORAGE + "/archive/" + run.id)));
+        files.addAll(List.of(storage.findFiles(STORAGE + "/archive/*/applications/*/jobs/" + run.id)));
+        for (var file : files) {
+            for (var answer : JSON.readTree(storage.readText(file.getPath())).path("archive")) {
+                var body = JSON.readTree(answer.path("json").asText());
+                if (answer.path("path").asText().equals("/jobs/" + run.id)) {
+                    result.put("application-status", body.path("state").asText());
+                } else if (answer.path("path").asText().equals("/jobs/" + run.id + "/exceptions")) {
+                    result.putObject("failure-cause").put("stack-trace", body.at("/exceptionHistory/entries/0/stacktrace").asText());
+                }
+            }
+        }
+        return result;
     }
 
     /** Returns the latest complete checkpoint or final savepoint of a run; null if it has none. */
@@ -204,7 +257,7 @@ public final class FlinkAgent extends JobAgent {
 
     /** Opens the user's jar, or builds one around the user's SQL. */
     private InputStream openJar(Run run) throws IOException {
-        var jar = run.kind.equals("sql") ? buildSqlJar(run.readScript()) : storage.hdfs.open(run.file);
+        var jar = run.kind.equals("sql") ? buildSqlJar(run.readScript()) : storage.files.open(run.file);
         return run.jars.isEmpty() ? jar : addLibraries(jar, run);
     }
 
@@ -219,7 +272,7 @@ public final class FlinkAgent extends JobAgent {
             to.setLevel(Deflater.NO_COMPRESSION);
             for (var library : new LinkedHashSet<>(run.jars)) {
                 to.putNextEntry(new ZipEntry("lib/" + library.getName()));
-                try (var bytes = storage.hdfs.open(library)) {
+                try (var bytes = storage.files.open(library)) {
                     bytes.transferTo(to);
                 }
             }

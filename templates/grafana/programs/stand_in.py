@@ -18,6 +18,7 @@ import html
 import http.client
 import http.server
 import json
+import os
 import pathlib
 import re
 import socketserver
@@ -281,6 +282,8 @@ class StandIn:
     def is_database_healthy(self):
         """Whether Grafana could log in to its own database."""
         database = self.settings["database"]
+        if database["type"] == "sqlite3":
+            return os.access(os.path.dirname(database["path"]), os.W_OK)
         try:
             count_postgresql_rows(
                 database["host"],

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # Written by sdtd; it is overwritten by the next deploy.
-"""Controls this server's Patroni, which runs PostgreSQL.
+"""Controls this server's Patroni, which runs PostgreSQL. Without ZooKeeper, standalone.py takes Patroni's place.
 
 control.py run               becomes Patroni
 control.py reload            applies changed settings that need no restart
@@ -108,6 +108,10 @@ def write_accepted_settings(server):
 def start_patroni(server):
     """Becomes Patroni, in the same process."""
     path, settings = write_accepted_settings(server)
+    if "zookeeper" not in server:
+        import standalone
+
+        sys.exit(standalone.run(settings))
     if not apply_shared_settings(settings):
         # Patroni starts all the same: a server that runs with earlier settings is better than none.
         print("the changed settings are not in ZooKeeper yet: they apply after another restart", flush=True)
@@ -119,7 +123,12 @@ def start_patroni(server):
 
 def reload_settings(server):
     """Applies changed settings that need no restart."""
-    if not apply_shared_settings(write_accepted_settings(server)[1]):
+    settings = write_accepted_settings(server)[1]
+    if "zookeeper" not in server:
+        import standalone
+
+        sys.exit(standalone.reload(settings))
+    if not apply_shared_settings(settings):
         sys.exit("the changed settings could not be written to ZooKeeper")
     status, answer = ask_patroni(server, "POST", "/reload")
     if status not in (200, 202):
@@ -152,8 +161,11 @@ def write_to_zookeeper(cluster, settings):
     command = ["timeout", "60", "patronictl", "-c", SETTINGS, *edit]
     # If several servers do this at the same moment, one succeeds. The others try again, and find nothing to change.
     for _ in range(3):
-        if subprocess.run(command, input=settings, text=True).returncode == 0:
+        result = subprocess.run(command, input=settings, text=True, stderr=subprocess.PIPE)
+        # After a time without ZooKeeper there are none yet. Patroni then writes those of its files.
+        if result.returncode == 0 or "config key does not exist" in result.stderr:
             return True
+        print(result.stderr, end="", file=sys.stderr, flush=True)
         time.sleep(2)
     return False
 
@@ -164,7 +176,9 @@ def set_znode_acls(server):
     from kazoo.exceptions import NoNodeError
     from kazoo.security import OPEN_ACL_UNSAFE, make_acl
 
-    settings = server["zookeeper"]
+    settings = server.get("zookeeper")
+    if not settings:
+        return
     acl = [make_acl("x509", name, all=True) for name in settings.get("set_acls", [])] or OPEN_ACL_UNSAFE
     client = KazooClient(settings["hosts"], use_ssl=True, ca=settings["cacert"], certfile=settings["cert"], keyfile=settings["key"])
     client.start(timeout=60)
@@ -259,6 +273,9 @@ def create_databases(server):
             primary.execute("select 1 from pg_database where datname = %s", (name,))
             if primary.rowcount == 0:
                 primary.execute(with_names("create database {0} owner {0}", name))
+        owners = {wanted["application"], *(database["owner"] for database in wanted.get("databases", {}).values())}
+        for owner in owners if wanted.get("owners_replicate") else []:
+            allow_replication(primary, owner)
         for reader, password in wanted["readers"].items():
             create_user(primary, reader, password)
             allow_reading(connect(server, "primary", wanted["application"]), wanted["application"], reader)
@@ -346,6 +363,13 @@ def create_user(primary, name, password):
         primary.execute(with_names(statements, name), (hashed, MANAGED_USER))
     elif primary.fetchone()[0] == MANAGED_USER:
         primary.execute(with_names("alter role {0} password %s", name), (hashed,))
+
+
+def allow_replication(primary, name):
+    """Lets one of this script's users read the changes of its databases, as `wal_level: logical` is meant for."""
+    primary.execute("select shobj_description(oid, 'pg_authid'), rolreplication from pg_roles where rolname = %s", (name,))
+    if primary.fetchone() == (MANAGED_USER, False):
+        primary.execute(with_names("alter role {0} replication", name))
 
 
 def drop_users(server):

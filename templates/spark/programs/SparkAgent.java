@@ -26,7 +26,6 @@ public final class SparkAgent extends JobAgent {
     private final Properties defaults = new Properties();
 
     SparkAgent() throws IOException {
-        super("hdfs:///spark/jobs");
         defaults.load(SparkAgent.class.getResourceAsStream("/spark-defaults.conf"));
     }
 
@@ -72,7 +71,7 @@ public final class SparkAgent extends JobAgent {
             var log = new PrintWriter(System.err, true);
             BatchCompiler.compile(new String[] {"-11", "-proc:none", "-nowarn", source.toString()}, log, log, null);
             var script = run.kind.equals("jar") ? "" : run.readScript();
-            var jar = storage.hdfs.makeQualified(locateRunFile(run, "driver.jar"));
+            var jar = storage.files.makeQualified(locateRunFile(run, "driver.jar"));
             storage.writeBytes(jar, buildJar(Map.of(name + ".class", Files.readAllBytes(work.resolve(name + ".class")), "script", script.getBytes(UTF_8))));
             var config = work.resolve("job.conf");
             try (var output = Files.newOutputStream(config)) {
@@ -90,18 +89,19 @@ public final class SparkAgent extends JobAgent {
     private Properties buildConfig(Run run) throws IOException {
         var config = (Properties) defaults.clone();
         config.put("spark.cores.max", String.valueOf(run.parallelism));
+        config.putIfAbsent("spark.sql.warehouse.dir", STORAGE + "/warehouse");
         config.putAll(run.resolveConfig());
         config.put("spark.app.name", run.job);
-        config.put("spark.sql.streaming.checkpointLocation", storage.hdfs.makeQualified(new Path(locateCheckpoints(run))).toString());
+        config.put("spark.sql.streaming.checkpointLocation", storage.files.makeQualified(new Path(locateCheckpoints(run))).toString());
         config.merge("spark.extraListeners", "SparkJobDriver", (given, added) -> given + "," + added);
         config.put("spark.sdtd.folder", locateRunFile(run, "state").getParent().toString());
         config.put("spark.sdtd.kind", run.kind);
         if (run.kind.equals("jar")) {
             config.put("spark.sdtd.class", findMainClass(run));
-            config.merge("spark.jars", storage.hdfs.makeQualified(run.file).toString(), (given, added) -> given + "," + added);
+            config.merge("spark.jars", storage.files.makeQualified(run.file).toString(), (given, added) -> given + "," + added);
         }
         for (var jar : run.jars) {
-            config.merge("spark.jars", storage.hdfs.makeQualified(jar).toString(), (given, added) -> given + "," + added);
+            config.merge("spark.jars", storage.files.makeQualified(jar).toString(), (given, added) -> given + "," + added);
         }
         return config;
     }
@@ -110,7 +110,7 @@ public final class SparkAgent extends JobAgent {
     private String findMainClass(Run run) throws IOException {
         var mainClass = run.mainClass;
         var entries = new HashSet<String>();
-        try (var jar = new ZipInputStream(new BufferedInputStream(storage.hdfs.open(run.file)))) {
+        try (var jar = new ZipInputStream(new BufferedInputStream(storage.files.open(run.file)))) {
             for (var entry = jar.getNextEntry(); entry != null; entry = jar.getNextEntry()) {
                 entries.add(entry.getName());
                 if (mainClass == null && entry.getName().equals("META-INF/MANIFEST.MF")) {
@@ -148,7 +148,7 @@ public final class SparkAgent extends JobAgent {
             }
         } else if (reported[0].matches("finished|failed")) {
             status.state = reported[0];
-        } else if (storage.hdfs.exists(locateRunFile(run, "stopped"))) {
+        } else if (storage.files.exists(locateRunFile(run, "stopped"))) {
             status.state = "stopped";
         } else if (!ended.isEmpty()) {
             var state = ended.get(ended.size() - 1).path("state").asText();
@@ -158,7 +158,7 @@ public final class SparkAgent extends JobAgent {
             status.state = "failed";
             status.detail = "the master no longer knows its driver";
         }
-        status.restore_point = storage.hdfs.exists(new Path(locateCheckpoints(run))) ? locateCheckpoints(run) : null;
+        status.restore_point = storage.files.exists(new Path(locateCheckpoints(run))) ? locateCheckpoints(run) : null;
         return status;
     }
 
@@ -191,12 +191,12 @@ public final class SparkAgent extends JobAgent {
 
     /** Deletes each query's first batch that the run has planned, if it is incomplete: it may not fit another version. */
     private void discardFailedFirstBatches(Run run) throws IOException {
-        long submitted = storage.hdfs.getFileStatus(locateRunFile(run, "driver.jar")).getModificationTime();
+        long submitted = storage.files.getFileStatus(locateRunFile(run, "driver.jar")).getModificationTime();
         for (var query : storage.findFiles(locateCheckpoints(run) + "/*")) {
             var planned = Arrays.stream(storage.findFiles(query.getPath() + "/offsets/[0-9]*"))
                 .filter(batch -> batch.getModificationTime() > submitted).map(batch -> batch.getPath()).toArray(Path[]::new);
-            if (planned.length == 1 && !storage.hdfs.exists(new Path(query.getPath(), "commits/" + planned[0].getName()))) {
-                storage.hdfs.delete(planned[0], false);
+            if (planned.length == 1 && !storage.files.exists(new Path(query.getPath(), "commits/" + planned[0].getName()))) {
+                storage.files.delete(planned[0], false);
             }
         }
     }

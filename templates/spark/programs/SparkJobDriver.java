@@ -16,7 +16,7 @@ import org.apache.spark.sql.streaming.StreamingQueryListener.*;
 /**
  * The driver of a job, which a worker supervises: runs the user's jar, SQL or Python, and reports its state.
  *
- * The folder of the run in HDFS has three files. `state` has the state and then the last error. `owner` names the
+ * The folder of the run has three files. `state` has the state and then the last error. `owner` names the
  * latest driver, and `stopped` exists once sdtd has stopped the run. A driver that is cut off from its master is
  * replaced but goes on running, so each driver ends as soon as it is not the owner, or the run is stopped.
  */
@@ -134,7 +134,7 @@ public class SparkJobDriver extends SparkListener {
                     isReported = true;
                 }
             } catch (IOException unreachable) {
-                System.err.println("HDFS does not answer: " + unreachable);
+                System.err.println("the storage does not answer: " + unreachable);
             }
         }
     }
@@ -152,7 +152,7 @@ public class SparkJobDriver extends SparkListener {
 
     /** Whether the run was stopped, or a later driver has taken it over. */
     private static boolean isSuperseded() throws IOException {
-        return storage.hdfs.exists(new Path(FOLDER, "stopped")) || DRIVER_ID.compareTo(Objects.toString(storage.readText(new Path(FOLDER, "owner")), "")) < 0;
+        return storage.files.exists(new Path(FOLDER, "stopped")) || DRIVER_ID.compareTo(Objects.toString(storage.readText(new Path(FOLDER, "owner")), "")) < 0;
     }
 
     /** Replaces the state of the run, unless this driver is superseded. */
@@ -177,7 +177,7 @@ public class SparkJobDriver extends SparkListener {
             Runtime.getRuntime().addShutdownHook(new Thread());
             writeState(state);
         } catch (IOException unreachable) {
-            System.err.println("HDFS does not answer: " + unreachable);
+            System.err.println("the storage does not answer: " + unreachable);
         } finally {
             System.exit(exitCode);
         }

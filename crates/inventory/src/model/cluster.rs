@@ -1,14 +1,17 @@
 //! The checked inventory: what should be.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
+use sdtd_catalog::Catalog;
 use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition, secret_setting_name};
-use sdtd_model::id::{ClusterName, HostName, JobName, LoginName, RoleName, ServiceName};
-use sdtd_model::{DesiredJob, DesiredTopic, OutsideAddress};
+use sdtd_model::id::{
+    ClusterName, ConnectorName, HostName, JobName, LoginName, RoleName, ServiceName,
+};
+use sdtd_model::{ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, OutsideAddress};
 
 use super::firewall::Firewall;
 use super::process::ProcessOptions;
@@ -34,6 +37,12 @@ pub struct Cluster {
     /// Its jobs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<JobName, DesiredJob>,
+    /// Its connectors.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub connectors: BTreeMap<ConnectorName, DesiredConnector>,
+    /// The charts of its dashboard, in the order written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub charts: Vec<ChartSpec>,
     /// Its apps. Each is also one of `services`, whose folder `Catalog::add_apps` makes from this
     /// definition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -91,8 +100,23 @@ pub struct Host {
 }
 
 impl Cluster {
-    /// Sets the apps' secrets that are the password of a login, from the passwords by login.
-    pub fn give_passwords_to_apps(&mut self, passwords: &BTreeMap<LoginName, String>) {
+    /// Sets the secrets of services and apps that are the password of a login, from the passwords
+    /// by login.
+    pub fn hand_out_passwords(
+        &mut self,
+        catalog: &Catalog,
+        passwords: &BTreeMap<LoginName, String>,
+    ) {
+        for (name, service) in &mut self.services {
+            let folder = catalog.service_folder(name);
+            if let Some(login) = folder.and_then(|folder| folder.descriptor.login.as_ref())
+                && let Some(password) = passwords.get(name.as_str())
+            {
+                let setting = login.password.clone();
+                service.settings.insert(setting, password.as_str().into());
+            }
+        }
+
         for (name, app) in &self.apps {
             for (variable, login) in &app.logins {
                 if let (Some(service), Some(password)) =
@@ -196,6 +220,12 @@ pub struct Service {
     /// in `needs`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stand_ins: BTreeMap<ServiceName, ServiceName>,
+    /// The references that its templates and its connectors use, such as `db.url`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub references: BTreeSet<String>,
+    /// The secret settings of its connectors, by the name that stands for each in `${sdtd:NAME}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub connector_secrets: BTreeMap<String, String>,
     /// The number of instances of each role, or their hosts.
     pub roles: IndexMap<RoleName, RolePlacement>,
     /// How many instances of a role a host may have, for roles that allow several.

@@ -61,4 +61,6 @@ pub enum FileSource {
     Path(PathBuf),
     /// A symbolic link with this relative target, which is another of the files.
     Link(PathBuf),
+    /// The jars of a lock file with this text, which become a folder.
+    LockedJars(String),
 }

@@ -23,6 +23,7 @@ use super::app_route::{has_only, read_route, read_url_path};
 use super::folder_setting::exclusions;
 use super::process_options::check_variable_name;
 use super::reader::{InventoryReader, describe_value};
+use super::references::{ReferenceUse, read_references};
 use super::schedule::parse_schedule;
 use super::setting_values::read_texts;
 use super::users::read_logins;
@@ -87,6 +88,17 @@ impl InventoryApps {
             }
         }
         catalog
+    }
+
+    /// Lists the references that the apps use.
+    pub(crate) fn references(&self) -> impl Iterator<Item = ReferenceUse> {
+        self.definitions.iter().flat_map(|(name, app)| {
+            app.references.iter().map(|reference| ReferenceUse {
+                service: name.clone(),
+                reference: reference.clone(),
+                connector: None,
+            })
+        })
     }
 
     /// Stores the apps' definitions and secrets in a cluster.
@@ -650,43 +662,14 @@ impl AppReader<'_, '_> {
     fn read_text_with_references(&mut self, entry: &MapEntry) -> Option<String> {
         let what = quote_for_message(&entry.key);
         let text = self.reader.read_long_text(&entry.node, &what)?;
-        for reference in references_in(text) {
-            if is_escaped_reference(&entry.node, reference) {
-                continue;
-            }
-            let known = self.known_references();
-            let Some(needs) = known.get(reference) else {
-                let known: Vec<&str> = known.keys().map(String::as_str).collect();
-                let cause = format!("there is no reference {}", quote_for_message(reference));
-                self.report_unknown_name(entry.node.span, cause, reference, &known);
-                continue;
-            };
-            self.app.references.insert(reference.to_owned());
-            self.app.needs.extend(needs.iter().cloned());
+        for reference in read_references(self.reader, self.root, &entry.node) {
+            let service = self.reader.context.catalog.reference_spec(&reference);
+            self.app
+                .needs
+                .extend(service.map(|(service, _)| service.to_string()));
+            self.app.references.insert(reference);
         }
         Some(text.to_owned())
-    }
-
-    /// Lists all references of this inventory, each with the services that it needs.
-    fn known_references(&self) -> BTreeMap<String, Vec<String>> {
-        let catalog = self.reader.context.catalog;
-        let names = catalog.reference_templates().into_keys();
-        let mut known = BTreeMap::from_iter(names.map(|name| (name, Vec::new())));
-
-        for (service, folder) in catalog.iter() {
-            for (name, reference) in &folder.descriptor.references {
-                let needs = reference.needs().iter().chain([service]);
-                let needs = Vec::from_iter(needs.map(ToString::to_string));
-                let map = reference
-                    .for_each()
-                    .and_then(|map| self.root.find_path(&["services", service.as_str(), map]));
-                for entry in map.into_iter().flat_map(YamlNode::entries) {
-                    known.insert(format!("{service}.{}.{name}", entry.key), needs.clone());
-                }
-                known.insert(format!("{service}.{name}"), needs);
-            }
-        }
-        known
     }
 }
 
@@ -732,25 +715,6 @@ fn entries_mut(node: &mut YamlNode) -> &mut [MapEntry] {
         YamlValue::Map(entries) => entries,
         _ => &mut [],
     }
-}
-
-/// Returns the dotted names in `${…}`, such as `db.url`. Plain variables are no references, nor are
-/// those with a default.
-fn references_in(text: &str) -> impl Iterator<Item = &str> {
-    let names = text.split("${").skip(1);
-    let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));
-    names.filter(|name| name.contains('.') && !name.contains(":-"))
-}
-
-/// Whether a value has a reference only in the escaped form `$${name}`, which stands for the plain
-/// text `${name}`.
-fn is_escaped_reference(node: &YamlNode, reference: &str) -> bool {
-    let YamlValue::Scalar(scalar) = &node.value else {
-        return false;
-    };
-    let written = scalar.written.as_deref().unwrap_or_default();
-    let mut unescaped = written.split("$$").flat_map(references_in);
-    written.contains(&format!("$${{{reference}}}")) && !unescaped.any(|name| name == reference)
 }
 
 fn scalar_text(node: &YamlNode) -> Option<&str> {

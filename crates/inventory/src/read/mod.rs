@@ -5,17 +5,22 @@
 
 mod app_route;
 pub(crate) mod apps;
+pub(crate) mod charts;
 mod config;
+pub(crate) mod connectors;
 mod data_folders;
+mod dependencies;
 mod duplicates;
 pub(crate) mod firewall;
 pub(crate) mod folder_setting;
 mod host_hints;
 pub(crate) mod host_list;
 pub(crate) mod hosts;
+mod jars_setting;
 pub(crate) mod jobs;
 mod process_options;
 pub(crate) mod reader;
+mod references;
 pub(crate) mod role_placement;
 mod schedule;
 pub(crate) mod security;

@@ -11,7 +11,7 @@ use sdtd_model::units::DAY;
 use super::config::matches_key_pattern;
 use super::reader::{InventoryReader, ReadContext, describe_value};
 use super::services::ServiceMap;
-use super::users::read_logins;
+use super::users::{add_service_logins, read_logins};
 use crate::diagnostics::finding::Finding;
 use crate::model::cluster::Service;
 use crate::model::security::{ClusterSecurity, SecuritySwitch};
@@ -65,10 +65,14 @@ pub(crate) fn read_security(
     let life = root
         .entry("certificate_life")
         .and_then(|entry| reader.read_seconds(&entry.node, &entry.key, 60, 3650 * DAY));
+    let mut logins = read_logins(reader, root);
+    if switch != SecuritySwitch::Unset {
+        add_service_logins(reader.context.catalog, services, &mut logins);
+    }
     ClusterSecurity {
         switch,
         certificate_life: life.unwrap_or(CERTIFICATE_LIFE),
-        logins: read_logins(reader, root),
+        logins,
         ..ClusterSecurity::default()
     }
 }

@@ -16,6 +16,7 @@ use sdtd_model::id::{HostName, ServiceName};
 use super::config::{self, UpstreamKeys};
 use super::data_folders::read_folders;
 use super::folder_setting::read_folder_setting;
+use super::jars_setting::read_jars_setting;
 use super::process_options::{ProcessOptionReader, extra_file_names};
 use super::reader::{InventoryReader, describe_value};
 use super::role_placement::{self, PlacementLimits};
@@ -28,7 +29,7 @@ use crate::model::process::ProcessOptions;
 use crate::schema::keys::OverrideKey;
 use crate::schema::service_options::{
     MOST_PER_HOST, PER_HOST, ServiceOption, ServiceOptionType, allows_several_per_host,
-    data_folder_limit, override_keys, service_options,
+    data_folder_limit, is_written_by_users, override_keys, service_options,
 };
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
@@ -56,6 +57,8 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
         left_out_files: Vec::new(),
         needs,
         stand_ins: BTreeMap::new(),
+        references: BTreeSet::new(),
+        connector_secrets: BTreeMap::new(),
     }
 }
 
@@ -64,6 +67,8 @@ pub(super) struct ServiceReadContext<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
     hosts: &'a HostMap,
+    /// The entries of all services in the inventory.
+    all_services: &'a [MapEntry],
     /// The names of the files that the inventory adds to the service.
     files: BTreeSet<&'a str>,
 }
@@ -138,12 +143,14 @@ pub(super) fn create_read_context<'a>(
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
     hosts: &'a HostMap,
+    all_services: &'a [MapEntry],
     node: &'a YamlNode,
 ) -> ServiceReadContext<'a> {
     ServiceReadContext {
         name,
         folder,
         hosts,
+        all_services,
         files: extra_file_names(node),
     }
 }
@@ -170,7 +177,7 @@ pub(super) fn read_service(
 
     // Settings come first: the meaning of the other keys depends on them.
     read_settings(reader, &context, entries, &mut service);
-    derive_several_settings(&context, entries, &mut service);
+    derive_several_settings(&folder.descriptor, context.hosts, entries, &mut service);
     check_setting_combinations(reader, &context, span, &service);
     if let Some(entry) = entries.iter().find(|entry| entry.key == PER_HOST) {
         service.per_host = read_per_host(reader, &context, entry, &service.settings);
@@ -194,8 +201,10 @@ pub(super) fn read_service(
     // After `files:`, to which they add theirs.
     for entry in entries {
         let setting = folder.descriptor.settings.get(&entry.key);
-        if setting.is_some_and(|setting| setting.kind == SettingKind::Folder) {
-            read_folder_setting(reader, entry, &mut service);
+        match setting.map(|setting| setting.kind) {
+            Some(SettingKind::Folder) => read_folder_setting(reader, entry, &mut service),
+            Some(SettingKind::Jars) => read_jars_setting(reader, entry, &mut service),
+            _ => {}
         }
     }
 
@@ -285,10 +294,14 @@ fn read_settings(
     }
 
     let specs = &context.descriptor().settings;
-    let given = |entry: &&MapEntry| {
-        let spec = specs.get(entry.key.as_str());
-        spec.is_some_and(|spec| spec.true_if_several.is_none())
-    };
+    for (name, spec) in specs {
+        let mut others = context.all_services.iter();
+        if let Some(value) = others.find_map(|other| spec.default_with.get(other.key.as_str())) {
+            service.settings.insert(name.clone(), value.clone());
+        }
+    }
+
+    let given = |entry: &&MapEntry| is_written_by_users(context.descriptor(), &entry.key);
     for entry in entries.iter().filter(given) {
         let spec = &specs[entry.key.as_str()];
         let Some(mut value) = read_setting(reader, entry, spec) else {
@@ -338,12 +351,13 @@ fn read_settings(
 
 /// Sets each `true_if_several` setting to whether its role's count, given or default, is more than
 /// one.
-fn derive_several_settings(
-    context: &ServiceReadContext<'_>,
+pub(super) fn derive_several_settings(
+    descriptor: &ServiceDescriptor,
+    hosts: &HostMap,
     entries: &[MapEntry],
     service: &mut Service,
 ) {
-    for (name, setting) in &context.descriptor().settings {
+    for (name, setting) in &descriptor.settings {
         let Some(key) = &setting.true_if_several else {
             continue;
         };
@@ -353,10 +367,9 @@ fn derive_several_settings(
             YamlValue::Seq(hosts) => Some(hosts.len()),
             _ => None,
         });
-        let roles = context.descriptor().roles.values();
+        let roles = descriptor.roles.values();
         let mut counts = roles.filter(|role| role.count.inventory_key() == Some(key.as_str()));
-        let mut default =
-            || role_placement::suggested_count(&counts.next()?.count, context.hosts.len());
+        let mut default = || role_placement::suggested_count(&counts.next()?.count, hosts.len());
         let number = number.or_else(|| default().map(usize::from)).unwrap_or(1);
         service
             .settings

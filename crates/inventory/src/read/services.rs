@@ -2,30 +2,33 @@
 
 use indexmap::IndexMap;
 
+use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::release_line::is_older_version;
-use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ServiceName;
 
+use super::dependencies::add_dependencies;
 use super::reader::InventoryReader;
+use super::references::ReferenceUse;
 use super::service;
 use super::stand_ins::assign_stand_ins;
 use crate::diagnostics::finding::Finding;
-use crate::diagnostics::nearest::{did_you_mean, find_nearest, quote_for_message, quote_list};
+use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::model::cluster::{HostMap, Service};
-use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+use crate::yaml::tree::{YamlNode, YamlValue};
 
 /// The services of a cluster by name, in the order written or, once sorted, in the order of their
 /// dependencies.
 pub type ServiceMap = IndexMap<ServiceName, Service>;
 
 /// Reads `services:`, and returns them in the order of their dependencies. A service with errors is
-/// included as far as it is readable.
+/// included as far as it is readable. `references` are those of apps and connectors.
 pub(crate) fn read_services(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
     hosts: &HostMap,
+    references: &[ReferenceUse],
 ) -> ServiceMap {
     let catalog = reader.context.catalog;
     let known: Vec<_> = catalog.service_names().map(ServiceName::as_str).collect();
@@ -77,12 +80,12 @@ pub(crate) fn read_services(
             );
             continue;
         };
-        let context = service::create_read_context(&name, folder, hosts, &entry.node);
+        let context = service::create_read_context(&name, folder, hosts, entries, &entry.node);
         let service = service::read_service(reader, entry, context);
         services.insert(name, service);
     }
 
-    add_dependencies(reader, entries, &mut services);
+    add_dependencies(reader, entries, hosts, references, &mut services);
     align_dependency_versions(reader, root, &mut services);
     check_dependency_versions(reader, root, &services);
     check_untested_patches(reader, root, &services);
@@ -108,120 +111,6 @@ fn place_roles_beside_other_services(catalog: &Catalog, services: &mut ServiceMa
             }
         }
     }
-}
-
-/// Adds needed services that run no processes, such as Java. Reports other needed services that are
-/// missing.
-fn add_dependencies(
-    reader: &mut InventoryReader<'_>,
-    entries: &[MapEntry],
-    services: &mut ServiceMap,
-) {
-    let catalog = reader.context.catalog;
-    let needs = |service: &Service| {
-        let pair = |need: &ServiceName| (service.name.clone(), need.clone());
-        service.needs.iter().map(pair).collect::<Vec<_>>()
-    };
-    let mut queue: Vec<(ServiceName, ServiceName)> = services.values().flat_map(needs).collect();
-
-    while let Some((of, need)) = queue.pop() {
-        // A misspelt service is reported already: don't report it as a missing one too.
-        if services.contains_key(&need)
-            || entries
-                .iter()
-                .any(|entry| is_probably_named(entry, &need, services))
-        {
-            continue;
-        }
-
-        let span = entries
-            .iter()
-            .find(|entry| entry.key == of.as_str())
-            .map(|entry| entry.key_span)
-            .unwrap_or_default();
-        match catalog.service_folder(&need) {
-            None => {
-                let finding = Finding::error(
-                    ErrorCode::UnknownReference,
-                    span,
-                    format!("`{of}` needs `{need}`, which is not in the catalog"),
-                )
-                .with_help("add its folder with `--templates DIR`");
-                reader.add_finding(finding);
-            }
-            Some(folder) if folder.descriptor.roles.is_empty() => {
-                let service = service::default_service(&need, folder);
-                queue.extend(needs(&service));
-                services.insert(need, service);
-            }
-            Some(folder) => {
-                let line = smallest_entry(folder, &need);
-                let cause = format!("`{of}` needs `{need}`, which is not in the inventory");
-                let folder = catalog.service_folder(&of).zip(services.get(&of));
-                let other =
-                    folder.and_then(|(folder, of)| setting_without_dependency(folder, of, &need));
-                let help = format!("add `{line}` under `services`{}", other.unwrap_or_default());
-                let finding = Finding::error(ErrorCode::MissingKey, span, cause).with_help(help);
-                reader.add_finding(finding);
-            }
-        }
-    }
-}
-
-/// Returns the shortest entry for a service under `services`, such as `db: {}`.
-///
-/// It has only the counts without a default. The defaults fit any number of hosts and any mode.
-fn smallest_entry(folder: &ServiceFolder, name: &ServiceName) -> String {
-    let settings = folder.descriptor.default_settings();
-    let mut required = Vec::new();
-    for (_, role) in folder.descriptor.roles_with(&settings) {
-        if let CountRule::Key {
-            name,
-            default: None,
-            min,
-            ..
-        } = &role.count
-        {
-            required.push(format!("{name}: {}", min.max(&1)));
-        }
-    }
-    if required.is_empty() {
-        format!("{name}: {{}}")
-    } else {
-        format!("{name}: {{ {} }}", required.join(", "))
-    }
-}
-
-/// Returns the end of a help text that suggests a setting with which `of` does not depend on
-/// `need`; `None` if none.
-fn setting_without_dependency(
-    folder: &ServiceFolder,
-    of: &Service,
-    need: &ServiceName,
-) -> Option<String> {
-    let descriptor = &folder.descriptor;
-    let mut needs = descriptor.needs.iter();
-    let when = needs.find(|other| other.service() == need)?.condition()?;
-    let setting = when.setting_names().next()?;
-    if descriptor
-        .version_spec(&of.version)?
-        .settings
-        .contains_key(setting)
-    {
-        return None;
-    }
-    let choices = &descriptor.settings.get(setting)?.one_of;
-    let other = choices
-        .iter()
-        .find(|value| !when.to_string().contains(*value))?;
-    Some(format!(", or `{setting}: {other}` to `{}`", of.name))
-}
-
-/// Whether an entry's key is `name`, or is no known service of the inventory and looks like a
-/// misspelling of `name`.
-fn is_probably_named(entry: &MapEntry, name: &ServiceName, services: &ServiceMap) -> bool {
-    let unread = || !services.contains_key(entry.key.as_str());
-    entry.key == name.as_str() || (unread() && find_nearest(&entry.key, [name.as_str()]).is_some())
 }
 
 /// Gives each `same_version` dependency the version of its service; reports it if the inventory

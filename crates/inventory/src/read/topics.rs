@@ -11,9 +11,9 @@ use super::config::{self, UpstreamKeys};
 use super::reader::InventoryReader;
 use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
-use crate::diagnostics::nearest::quote_for_message;
+use crate::diagnostics::nearest::{did_you_mean, quote_for_message};
 use crate::schema::keys::{self, PARTITIONS, REPLICAS, TopicKey};
-use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
 /// The file of a service's folder that lists the settings a topic may have, one a line.
 pub const TOPIC_KEYS_FILE: &str = "topic-config.txt";
@@ -30,13 +30,15 @@ struct TopicService<'a> {
     servers: Option<(String, u16)>,
 }
 
-/// Reads `topics:`. A topic with an invalid name is left out.
+/// Reads `topics:`, and adds those that services need. A topic with an invalid name is left out.
 pub(crate) fn read_topics(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
     services: &ServiceMap,
 ) -> BTreeMap<String, DesiredTopic> {
-    let mut topics = BTreeMap::new();
+    let catalog = reader.context.catalog;
+    let topic_service = find_topic_service(catalog, services);
+    let mut topics = own_topics_of_services(catalog, services, topic_service.as_ref());
     let Some(all) = root.entry("topics") else {
         return topics;
     };
@@ -45,8 +47,6 @@ pub(crate) fn read_topics(
         _ => reader.map_entries(&all.node, "`topics`"),
     };
 
-    let catalog = reader.context.catalog;
-    let topic_service = find_topic_service(catalog, services);
     if topic_service.is_none() {
         report_missing_topic_service(reader, catalog, root, all);
     }
@@ -69,10 +69,62 @@ pub(crate) fn read_topics(
         }
         seen.insert(alike, entry);
 
-        let topic = read_topic(reader, entry, topic_service.as_ref(), root);
+        let mut topic = read_topic(reader, entry, topic_service.as_ref(), root);
+        // A service's own topic keeps what the entry does not name.
+        if let Some(mut own) = topics.remove(&entry.key) {
+            own.config.extend(topic.config);
+            topic.config = own.config;
+            if entry.node.entry("partitions").is_none() {
+                topic.partitions = own.partitions;
+            }
+        }
         topics.insert(entry.key.clone(), topic);
     }
     topics
+}
+
+fn own_topics_of_services(
+    catalog: &Catalog,
+    services: &ServiceMap,
+    topic_service: Option<&TopicService<'_>>,
+) -> BTreeMap<String, DesiredTopic> {
+    let mut topics = BTreeMap::new();
+    for (_, folder) in catalog.folders_of(services.keys()) {
+        for (name, spec) in &folder.descriptor.own_topics {
+            let topic = DesiredTopic {
+                partitions: spec.partitions.into(),
+                replication: default_replication(topic_service),
+                config: spec.config.clone(),
+            };
+            topics.insert(name.clone(), topic);
+        }
+    }
+    topics
+}
+
+fn default_replication(topic_service: Option<&TopicService<'_>>) -> i16 {
+    let servers = topic_service.and_then(|topic_service| topic_service.servers.as_ref());
+    servers
+        .map_or(COPIES, |(_, n)| COPIES.min(*n))
+        .max(1)
+        .cast_signed()
+}
+
+/// Warns if a connector or a chart names a topic that `topics:` does not have. A misspelt one would
+/// just stay empty.
+pub(super) fn warn_of_unlisted_topic(
+    reader: &mut InventoryReader<'_>,
+    name: &str,
+    span: SourceSpan,
+    topics: &BTreeMap<String, DesiredTopic>,
+) {
+    if topics.contains_key(name) {
+        return;
+    }
+    let cause = format!("topic {} is not under `topics`", quote_for_message(name));
+    let help = did_you_mean(name, topics.keys().map(String::as_str))
+        .unwrap_or_else(|| format!("add `{name}: {{}}` under `topics`"));
+    reader.add_finding(Finding::warning(ErrorCode::UnknownReference, span, cause).with_help(help));
 }
 
 /// Finds the first service of the cluster that stores topics, with the instance count of its last
@@ -168,11 +220,9 @@ fn read_topic(
     root: &YamlNode,
 ) -> DesiredTopic {
     let what = format!("topic `{}`", entry.key);
-    let servers = topic_service.and_then(|topic_service| topic_service.servers.as_ref());
-    let default = servers.map_or(COPIES, |(_, n)| COPIES.min(*n)).max(1);
     let mut topic = DesiredTopic {
         partitions: 1,
-        replication: i16::try_from(default).unwrap_or(i16::MAX),
+        replication: default_replication(topic_service),
         config: BTreeMap::new(),
     };
     if entry.node.value == YamlValue::Null {

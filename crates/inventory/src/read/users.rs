@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sdtd_catalog::Catalog;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::LoginName;
 use sdtd_model::security::LoginPermissions;
 
 use super::reader::InventoryReader;
+use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::quote_for_message;
 use crate::schema::keys;
@@ -61,6 +63,30 @@ pub(super) fn read_logins(
         }
     }
     logins
+}
+
+/// Adds the login that each service declares, to the permissions of a user with its name.
+pub(super) fn add_service_logins(
+    catalog: &Catalog,
+    services: &ServiceMap,
+    logins: &mut BTreeMap<LoginName, LoginPermissions>,
+) {
+    for (name, folder) in catalog.folders_of(services.keys()) {
+        let (Some(spec), Ok(name)) = (&folder.descriptor.login, name.as_str().parse()) else {
+            continue;
+        };
+        let own_topics = folder.descriptor.own_topics.keys();
+        let login = logins.entry(name).or_default();
+        // Programs try to create their own topics at each start, and a refusal would be reported.
+        for topics in [&mut login.read, &mut login.write, &mut login.manage] {
+            topics.extend(own_topics.clone().cloned());
+        }
+        login.read.extend(spec.read.clone());
+        login.write.extend(spec.write.clone());
+        login.groups.extend(spec.groups.clone());
+        login.transactions.extend(spec.transactions.clone());
+        login.inspect |= spec.inspect;
+    }
 }
 
 /// Reads a user's list of names that may end with `*`; one with `*` elsewhere is reported, but

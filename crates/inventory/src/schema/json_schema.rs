@@ -128,6 +128,14 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
             let job = object_schema(keys::JOB, &["file"], catalog);
             json!({ "type": ["object", "null"], "propertyNames": definition_reference("name"), "additionalProperties": job })
         }
+        InventoryKeyType::Connectors => {
+            let connector = object_schema(keys::CONNECTOR, &["class"], catalog);
+            json!({ "type": ["object", "null"], "propertyNames": definition_reference("name"), "additionalProperties": connector })
+        }
+        InventoryKeyType::Charts => {
+            let chart = object_schema(keys::CHART, &["topic", "value"], catalog);
+            json!({ "type": ["object", "null"], "additionalProperties": chart })
+        }
         InventoryKeyType::Apps => {
             let app = object_schema(keys::APP, &["from"], catalog);
             json!({ "type": ["object", "null"], "propertyNames": definition_reference("name"), "additionalProperties": app })
@@ -346,7 +354,9 @@ fn setting_schema(setting: &SettingSpec) -> Json {
         SettingKind::Integer => or_variable(json!({ "type": "integer" })),
         SettingKind::Boolean => or_variable(json!({ "type": "boolean" })),
         SettingKind::Secret => definition_reference("text"),
-        SettingKind::File | SettingKind::Folder => json!({ "type": "string", "minLength": 1 }),
+        SettingKind::File | SettingKind::Folder | SettingKind::Jars => {
+            json!({ "type": "string", "minLength": 1 })
+        }
         SettingKind::List => json!({ "type": "array", "items": definition_reference("text") }),
         SettingKind::Map => {
             let mut entry = json!({ "type": ["object", "null"], "additionalProperties": false });

@@ -46,6 +46,10 @@ pub(crate) enum InventoryKeyType {
     Topics,
     /// A map by job.
     Jobs,
+    /// A map by connector.
+    Connectors,
+    /// A map by the title of a chart.
+    Charts,
     /// A map by app.
     Apps,
     /// A number of instances, a list of hosts, or `all`.
@@ -212,6 +216,16 @@ pub(crate) const TOP: &[InventoryKey] = &[
         "topics",
         InventoryKeyType::Topics,
         "The topics to create and keep as written here; an empty value means all defaults.",
+    ),
+    inventory_key(
+        "connectors",
+        InventoryKeyType::Connectors,
+        "The plugins that carry data into and out of topics, by name; see [Connectors](connectors.md).",
+    ),
+    inventory_key(
+        "charts",
+        InventoryKeyType::Charts,
+        "The live charts on the dashboard's page Charts, by title; see [Dashboard](dashboard.md#charts-of-values).",
     ),
     inventory_key(
         "security",
@@ -462,6 +476,50 @@ key_table! {
         "ready_within",
         InventoryKeyType::Time,
         "How long it may take from its submission to its first checkpoint; `5m` if not given.",
+    ),
+}
+
+/// The keys of a connector.
+pub(crate) const CONNECTOR: &[InventoryKey] = &[
+    inventory_key(
+        "class",
+        InventoryKeyType::Text,
+        "The class of its plugin, such as `HttpSource`. Required.",
+    ),
+    inventory_key(
+        CONFIG,
+        InventoryKeyType::Config,
+        "Its settings, by the plugin's keys. Values may have references as those of apps do.",
+    ),
+];
+
+key_table! {
+    /// The keys of a chart.
+    const CHART, enum ChartKey;
+    Topic => inventory_key(
+        "topic",
+        InventoryKeyType::Text,
+        "The topic, whose messages are JSON. Required.",
+    ),
+    Value => inventory_key(
+        "value",
+        InventoryKeyType::Text,
+        "The field with the number; `wind.speed` is a field inside another. Required.",
+    ),
+    By => inventory_key(
+        "by",
+        InventoryKeyType::Text,
+        "A field for each of whose values a line is drawn, up to 10; one line if not given.",
+    ),
+    Where => inventory_key(
+        "where",
+        InventoryKeyType::Config,
+        "Only the messages whose fields have these values, such as `{ city: lyon }`.",
+    ),
+    Window => inventory_key(
+        "window",
+        InventoryKeyType::Time,
+        "The time that it shows, from `1m` to `30d`; `15m` if not given.",
     ),
 }
 

@@ -4,8 +4,8 @@ use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
 use sdtd_catalog::{Catalog, ServiceDescriptor};
 
 use super::keys::{
-    APP, FIREWALL, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, ROUTE, SECRETS,
-    SSH, TOP, TOPIC, USER,
+    APP, CHART, CONNECTOR, FIREWALL, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE,
+    ROUTE, SECRETS, SSH, TOP, TOPIC, USER,
 };
 use super::service_options::{
     DataFolderLimit, ServiceOption, ServiceOptionType, service_options, setting_help,
@@ -44,6 +44,8 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
     write_key_table(&mut out, "A host, under `hosts`", HOST);
     write_key_table(&mut out, "`ssh` of a host", HOST_SSH);
     write_key_table(&mut out, "A topic, under `topics`", TOPIC);
+    write_key_table(&mut out, "A connector, under `connectors`", CONNECTOR);
+    write_key_table(&mut out, "A chart, under `charts`", CHART);
     write_key_table(&mut out, "A job, under `jobs`", JOB);
     write_key_table(&mut out, "An app, under `apps`", APP);
     write_key_table(&mut out, "`route` of an app", ROUTE);
@@ -181,6 +183,8 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::Hosts => "hosts by name".to_owned(),
         InventoryKeyType::Services => "services by name".to_owned(),
         InventoryKeyType::Jobs => "jobs by name".to_owned(),
+        InventoryKeyType::Connectors => "connectors by name".to_owned(),
+        InventoryKeyType::Charts => "charts by title".to_owned(),
         InventoryKeyType::Apps => "apps by name".to_owned(),
         InventoryKeyType::Placement => "a number, a list of hosts, or `all`".to_owned(),
         InventoryKeyType::Boolean => "`true` or `false`".to_owned(),
@@ -228,7 +232,7 @@ fn describe_setting_type(setting: &SettingSpec) -> String {
         SettingKind::List => "a list of texts",
         SettingKind::Map => "entries by name",
         SettingKind::File => "a local file",
-        SettingKind::Folder => "a local folder",
+        SettingKind::Folder | SettingKind::Jars => "a local folder",
     };
     text.to_owned()
 }

@@ -144,7 +144,7 @@ pub(crate) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
     }
 
     let settings = descriptor.settings.iter();
-    for (name, setting) in settings.filter(|(_, setting)| setting.true_if_several.is_none()) {
+    for (name, setting) in settings.filter(|(name, _)| is_written_by_users(descriptor, name)) {
         add(
             name,
             ServiceOptionType::Setting(setting),
@@ -152,6 +152,14 @@ pub(crate) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
         );
     }
     options
+}
+
+/// Whether a name is that of a setting, and not of one whose value sdtd derives.
+pub(crate) fn is_written_by_users(descriptor: &ServiceDescriptor, name: &str) -> bool {
+    let mut logins = descriptor.login.iter();
+    let setting = descriptor.settings.get(name);
+    setting.is_some_and(|setting| setting.true_if_several.is_none())
+        && logins.all(|login| login.password != name)
 }
 
 fn roles_key_help(descriptor: &ServiceDescriptor) -> String {
@@ -364,12 +372,17 @@ pub(crate) fn setting_help(descriptor: &ServiceDescriptor, setting: &SettingSpec
         help = format!("{}{}", first.to_uppercase(), &help[1..]);
     }
 
-    let default = match &setting.default {
+    let mut default = match &setting.default {
         Some(serde_json::Value::String(text)) if text.is_empty() => String::new(),
         Some(serde_json::Value::String(text)) => format!(" `{text}` if not given."),
         Some(value) => format!(" `{value}` if not given."),
         None => String::new(),
     };
+    for (service, value) in &setting.default_with {
+        let value = value.to_string().replace('"', "");
+        default.pop();
+        default += &format!(", but `{value}` if the inventory has `{service}`.");
+    }
     format!(
         "{help}.{default}{}",
         describe_condition(descriptor, &setting.when)

@@ -82,7 +82,7 @@ impl SecretSearch<'_> {
     fn search_top_level(&mut self, entry: &MapEntry) {
         let named = matches!(
             entry.key.as_str(),
-            "hosts" | "services" | "topics" | "jobs" | "apps" | "users"
+            "hosts" | "services" | "topics" | "connectors" | "charts" | "jobs" | "apps" | "users"
         );
         for inner in entry.node.entries() {
             if named {

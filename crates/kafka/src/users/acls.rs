@@ -115,7 +115,6 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
     if *inspect {
         entries = monitor_entries(MonitorAccess::Metadata);
         entries.insert(AclEntry::literal(CLUSTER, CLUSTER_NAME, DESCRIBE_CONFIGS));
-        entries.insert(AclEntry::literal(TOPIC, "*", DESCRIBE_CONFIGS));
     }
 
     for (patterns, resource_type, operation) in [
@@ -146,12 +145,13 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
     entries
 }
 
-/// Returns a monitor's ACL entries: describe the cluster, all topics and groups; with `Messages`,
-/// read all topics too.
+/// Returns a monitor's ACL entries: describe the cluster, all groups, and all topics with their
+/// settings; with `Messages`, read all topics too.
 pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     let mut allowed = vec![
         (CLUSTER, CLUSTER_NAME, DESCRIBE),
         (TOPIC, "*", DESCRIBE),
+        (TOPIC, "*", DESCRIBE_CONFIGS),
         (GROUP, "*", DESCRIBE),
     ];
     if access == MonitorAccess::Messages {

@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 
 use indexmap::IndexMap;
 
+use sdtd_plan_model::connector_model::{ConnectorState, ObservedConnector};
+
 use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
@@ -75,6 +77,9 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
     for instance in &snapshot.instances {
         add_instance_metrics(&mut families, instance);
     }
+    for connector in snapshot.connectors() {
+        add_connector_metrics(&mut families, &connector);
+    }
 
     if let Some(broker) = snapshot.brokers.first() {
         let prefix = format!("{}_", broker.instance.service).replace('-', "_");
@@ -127,6 +132,20 @@ fn add_host_metrics(
             "A sign of a sick board; 0 without it",
             value.unwrap_or(0) as f64,
         );
+    }
+}
+
+fn add_connector_metrics(families: &mut MetricFamilies, connector: &ObservedConnector) {
+    let state = connector.state;
+    let mut writer = families.writer_for("sdtd_connector_", &[("connector", &connector.name)]);
+    #[rustfmt::skip]
+    let samples = [
+        ("down", "Whether a task has failed, keeps trying, or has no worker", f64::from(state < ConnectorState::Paused)),
+        ("rejecting", "Whether it has lately put bad messages aside", f64::from(state == ConnectorState::Rejecting)),
+        ("working_tasks", "Its tasks that carry data", connector.working_tasks as f64),
+    ];
+    for (name, help, value) in samples {
+        writer.add_sample(name, help, value);
     }
 }
 

@@ -85,6 +85,8 @@ fn format_promql_condition(
             let metric = format!("{}_topic_partition_under_replicated_partition", service?);
             (format!("sum by (job, instance) ({metric}) > 0"), "")
         }
+        AlertKind::ConnectorDown => ("sdtd_connector_down == 1".to_owned(), "connector"),
+        AlertKind::ConnectorRejects => ("sdtd_connector_rejecting == 1".to_owned(), "connector"),
         AlertKind::MetricAboveLimit => (
             "sdtd_instance_metric > sdtd_instance_metric_limit".to_owned(),
             "member",

@@ -29,6 +29,7 @@ pub(crate) mod placement_conflicts;
 mod ports_and_memory;
 mod private_addresses;
 pub mod security_notes;
+pub(crate) mod single_instances;
 mod system;
 
 pub use connections::{

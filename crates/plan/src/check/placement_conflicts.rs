@@ -25,15 +25,18 @@ pub(crate) fn placement_conflicts(
         };
         for refusal in list(&folder.descriptor) {
             let hosts = hosts_with_roles(placement, name, &refusal.on_different_hosts);
-            if hosts.len() <= 1 || !refusal.when.holds_with(&service.settings) {
+            let has_jobs = input.cluster.jobs.values().any(|job| job.engine == *name);
+            if hosts.len() <= 1
+                || !refusal.when.holds_with(&service.settings)
+                || refusal.with_jobs && !has_jobs
+            {
                 continue;
             }
 
             let hosts: Vec<&str> = hosts.into_iter().map(HostName::as_str).collect();
             let cause = format!("{name} on {}: {}", hosts.join(", "), refusal.because);
-            problems.push(
-                Problem::new(ErrorCode::PlacementConflict, cause).with_help(refusal.help.clone()),
-            );
+            let help = refusal.help.replace("{host}", hosts[0]);
+            problems.push(Problem::new(ErrorCode::PlacementConflict, cause).with_help(help));
         }
     }
     problems

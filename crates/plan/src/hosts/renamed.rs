@@ -209,6 +209,8 @@ mod tests {
             services: indexmap::IndexMap::new(),
             topics: BTreeMap::new(),
             jobs: Default::default(),
+            connectors: BTreeMap::new(),
+            charts: Vec::new(),
             apps: Default::default(),
             firewall: None,
             drills: false,

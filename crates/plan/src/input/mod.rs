@@ -16,6 +16,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::ResourceChange;
+use sdtd_plan_model::connector_model::ConnectorsByService;
 use sdtd_plan_model::dynamic_config::DriftByInstance;
 use sdtd_plan_model::job_model::JobsByEngine;
 use sdtd_plan_model::move_records::MovesByRole;
@@ -39,6 +40,8 @@ pub struct PlanInput<'a> {
     pub resources: &'a [ResourceChange],
     /// The deployed jobs.
     pub jobs: &'a JobsByEngine,
+    /// The deployed connectors.
+    pub connectors: &'a ConnectorsByService,
     /// The data that drivers have to move as members join and leave.
     pub moves: &'a MovesByRole,
     /// What the plan does besides following the inventory.
@@ -55,6 +58,7 @@ pub struct PlanInput<'a> {
     pub heaps: Option<&'a HeapSizes>,
 }
 
+static NO_CONNECTORS: ConnectorsByService = ConnectorsByService::new();
 static NO_JOBS: JobsByEngine = JobsByEngine::new();
 pub(crate) static NO_MOVES: MovesByRole = MovesByRole::new();
 static NO_PACKAGES: PackageOffers = PackageOffers::new();
@@ -76,6 +80,7 @@ impl<'a> PlanInput<'a> {
             packages: &NO_PACKAGES,
             resources: &[],
             jobs: &NO_JOBS,
+            connectors: &NO_CONNECTORS,
             moves: &NO_MOVES,
             options: PlanOptions::FOLLOW_INVENTORY,
             seed: "",

@@ -55,5 +55,8 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
             add_to_hash(serde_json::to_vec(&(engine, name, &job.record, end_state)));
         }
     }
+    for connector in input.connectors.values().flatten().flatten() {
+        add_to_hash(serde_json::to_vec(&(&connector.name, &connector.config)));
+    }
     to_hex(&sum.finalize())
 }

@@ -1,7 +1,7 @@
 //! Compares the inventory's jobs with the deployed ones. See `docs/design/jobs.md`.
 //!
 //! 1. Before all other changes, jobs stop that left the inventory or whose engine gets another
-//!    version.
+//!    version, or begins or ceases to use an optional service.
 //! 2. After all other changes, jobs start that are new, changed, stopped or failed.
 //! 3. An engine that does not answer prevents only its own upgrade: the plan may be what repairs
 //!    it.
@@ -52,6 +52,9 @@ pub(crate) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanErro
                 None => "it is not in the inventory",
                 Some(job) if job.engine != *engine => "it moves to another engine",
                 Some(_) if is_upgraded => "its engine gets another version",
+                Some(_) if changes_optional_needs(input, engine) => {
+                    "its engine will keep its list of jobs elsewhere"
+                }
                 Some(_) => continue,
             };
             changes.push(JobChange {
@@ -101,9 +104,10 @@ fn describe_start(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -> Opt
     };
 
     describe_needed_change(name, &job.definition, observed).or_else(|| {
-        // The same plan has stopped it for the upgrade.
-        let was_stopped =
-            observed.status.state.is_active() && is_engine_upgraded(input, &job.engine);
+        // The same plan has stopped it.
+        let was_stopped = observed.status.state.is_active()
+            && (is_engine_upgraded(input, &job.engine)
+                || changes_optional_needs(input, &job.engine));
         was_stopped.then(|| format!("start job {name} from its saved state"))
     })
 }
@@ -162,6 +166,20 @@ fn is_engine_upgraded(input: PlanInput<'_>, engine: &ServiceName) -> bool {
     recorded_versions(input, engine)
         .iter()
         .any(|recorded| recorded.runs != wanted)
+}
+
+/// Whether an engine begins or ceases to use a service that it uses only if it is there.
+fn changes_optional_needs(input: PlanInput<'_>, engine: &ServiceName) -> bool {
+    let folder = input.catalog.service_folder(engine);
+    let mut needs = folder.into_iter().flat_map(|one| &one.descriptor.needs);
+    needs.any(|need| {
+        let is_used = input.cluster.services[engine]
+            .needs
+            .contains(need.service());
+        let mut footprints = input.records().filter_map(|one| one.services.get(engine));
+        need.is_used_if_present()
+            && footprints.any(|one| one.needs.contains(need.service()) != is_used)
+    })
 }
 
 fn job_change(

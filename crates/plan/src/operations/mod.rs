@@ -13,13 +13,15 @@
 //! `start_stop.rs`, `maintenance.rs`, `destroy.rs` and `host_fixes.rs` have the operations of
 //! commands that do what they are told (`command_plan.rs`).
 //!
-//! `jobs.rs` and `service_removal.rs` have the waves before and after all stages. What must be asked
-//! before there can be a plan is in `facts_requests.rs` and `dynamic_config_questions.rs`.
+//! `jobs.rs`, `connectors.rs` and `service_removal.rs` have the waves before and after all stages.
+//! What must be asked before there can be a plan is in `facts_requests.rs` and
+//! `dynamic_config_questions.rs`.
 //!
 //! `docs/design/planning.md` shows it on one page.
 
 pub(crate) mod clean_up;
 mod command_plan;
+pub(crate) mod connectors;
 pub(crate) mod data_lists;
 pub(crate) mod data_moves;
 pub mod destroy;
@@ -171,7 +173,7 @@ pub(crate) enum PlanSection {
     Voters,
     /// What drivers change once all services run, such as topics.
     Resources,
-    /// The instances of apps, which use these topics.
+    /// The instances of apps and of other clients of these topics.
     Apps,
     /// The cleanup of the cluster as a whole.
     Cluster,
@@ -350,11 +352,11 @@ pub(crate) struct FoundOperations {
 }
 
 impl FoundOperations {
-    /// Makes the changes of an app's instances wait for the topics and users, which the app uses.
-    pub fn move_behind_resources(&mut self, app: &ServiceName) {
-        let of_app = Dependency::Service(app.clone());
+    /// Makes the changes of a service's instances wait for the topics and users, which it uses.
+    pub fn move_behind_resources(&mut self, client: &ServiceName) {
+        let of_client = Dependency::Service(client.clone());
         for operation in &mut self.operations {
-            if of_app.includes(operation) {
+            if of_client.includes(operation) {
                 operation.section = PlanSection::Apps;
                 operation.after.push(Dependency::Resources);
             }

@@ -292,12 +292,14 @@ impl OpaqueFiles {
         let mut texts = BTreeMap::new();
         let mut binary_files = BTreeMap::new();
         let mut links = BTreeMap::new();
+        let mut locks = BTreeMap::new();
         texts.insert(artifact::NAME_FILE.to_owned(), self.name.to_string());
         for (name, from) in &self.files {
             match from {
                 FileSource::Inventory(text) => _ = texts.insert(name.clone(), text.clone()),
                 FileSource::Path(path) => _ = binary_files.insert(name.clone(), path.clone()),
                 FileSource::Link(target) => _ = links.insert(name.clone(), target.clone()),
+                FileSource::LockedJars(lock) => _ = locks.insert(name.clone(), lock.clone()),
             }
         }
 
@@ -309,6 +311,7 @@ impl OpaqueFiles {
                 texts,
                 others: binary_files,
                 links,
+                locks,
             }],
             given: None,
             file_names: Vec::new(),

@@ -140,7 +140,8 @@ pub enum MissingPackage {
 }
 
 /// Returns the services whose packages a host needs: those of its instances, what these need that
-/// has no roles, such as Java, and the packages that no service needs.
+/// has no roles, such as Java, or whose package they run from, and the packages that no service
+/// needs.
 #[must_use]
 pub(crate) fn packages_needed_on(
     host: &HostName,
@@ -169,6 +170,13 @@ pub(crate) fn packages_needed_on(
                     .is_some_and(|f| f.descriptor.roles.is_empty())
         });
         found.extend(packages.cloned());
+
+        let folder = catalog.service_folder(&service.name);
+        for need in folder.into_iter().flat_map(|one| &one.descriptor.needs) {
+            if need.shares_package() && service.needs.contains(need.service()) {
+                found.insert(need.service().clone());
+            }
+        }
     }
     found
 }
@@ -618,10 +626,18 @@ pub fn package_request(
                         .collect(),
                 }
             }
-            descriptor::PackageSourceSpec::Maven { lock, into } => artifact::PackageSource::Maven {
-                lock: lock_text(lock)?,
-                into: text(into)?,
-            },
+            descriptor::PackageSourceSpec::Maven { lock, into } => {
+                let path = text(lock)?;
+                let lock = lock_text(lock)?;
+                artifact::JarLockFile::parse(&lock).map_err(|error| RenderError {
+                    template: format!("{}/{path}", folder.origin),
+                    line: error.line,
+                    cause: format!("{}; `sdtd lock-requirements` writes such a file", error.why),
+                    source_line: None,
+                })?;
+                let into = text(into)?;
+                artifact::PackageSource::Maven { lock, into }
+            }
             descriptor::PackageSourceSpec::Wheels { lock, into } => {
                 artifact::PackageSource::Wheels(artifact::WheelSet {
                     lock: lock_text(lock)?,
@@ -663,6 +679,7 @@ pub fn package_request(
                         .filter_map(|(p, file)| Some((inside(p)?, file.to_owned())))
                         .collect(),
                     links: BTreeMap::new(),
+                    locks: BTreeMap::new(),
                 }
             }
         });

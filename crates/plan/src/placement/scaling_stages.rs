@@ -4,7 +4,9 @@
 //! 2. Members of a voter list join in a stage each. They leave in the last stage.
 //! 3. Members whose leaving other roles must know of get a stage for that, after those that use
 //!    them.
-//! 4. There is always a last stage, for everything that may change at once. Usually it is the only
+//! 4. A single member that others join may first have to restart with the service that coordinates
+//!    them. That service and the member get a stage each.
+//! 5. There is always a last stage, for everything that may change at once. Usually it is the only
 //!    one.
 
 use std::collections::BTreeSet;
@@ -94,6 +96,7 @@ pub(crate) fn scaling_stages(
             now = stage.placement_after();
             stages.push(stage);
         }
+        stages.extend(coordination_stages(wanted_placement, &now, catalog, &role));
         if !changes_one_by_one(catalog, &role) && !has_voter_list(catalog, &role) {
             continue;
         }
@@ -145,6 +148,33 @@ pub(crate) fn scaling_stages(
         only: None,
     });
     stages
+}
+
+/// Returns the stages in which a role's only member begins to use the service that its `scale`
+/// needs, if others join it. They change nothing if it uses that service already.
+fn coordination_stages(
+    wanted_placement: &Placement,
+    current_placement: &Placement,
+    catalog: &Catalog,
+    role: &RoleRef,
+) -> Vec<ScalingStage> {
+    let role_spec = catalog.role_spec(&role.service, &role.role);
+    let Some(need) = role_spec.and_then(|spec| spec.scale.as_ref()?.needs.as_ref()) else {
+        return Vec::new();
+    };
+    let is_joined = wanted_placement.joining.iter().any(|id| role.includes(id));
+    if !is_joined || current_placement.members_of(role).count() != 1 {
+        return Vec::new();
+    }
+
+    let mut roles = roles_in_order(wanted_placement);
+    roles.retain(|other| other.service == *need || other == role);
+    let stages = roles.into_iter().map(|only| ScalingStage {
+        placement: current_placement.clone(),
+        only: Some(only),
+        announced_to: BTreeSet::new(),
+    });
+    stages.collect()
 }
 
 /// Returns the stages that remove a role's leaving members, if other roles must be told first.

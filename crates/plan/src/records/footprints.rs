@@ -212,6 +212,15 @@ impl FootprintSource<'_> {
 
         let specs = descriptor.external_state.iter();
         for spec in specs.filter(|spec| spec.when.holds_with(settings)) {
+            // A service that is only used if it is there has nothing in it otherwise.
+            if descriptor.needs.iter().any(|need| {
+                need.is_used_if_present()
+                    && Some(need.service()) == spec.store.as_ref()
+                    && self.cluster.services.contains_key(name)
+                    && !self.cluster.services.contains_key(need.service())
+            }) {
+                continue;
+            }
             let place = format!("{}/service.yaml (external_state)", folder.origin);
             let values = context! {
                 cluster => context! { name => self.cluster.name.as_str() },

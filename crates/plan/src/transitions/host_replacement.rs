@@ -334,6 +334,8 @@ mod tests {
             services: IndexMap::new(),
             topics: BTreeMap::new(),
             jobs: Default::default(),
+            connectors: Default::default(),
+            charts: Vec::new(),
             apps: Default::default(),
             firewall: None,
             drills: false,

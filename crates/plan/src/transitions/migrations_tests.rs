@@ -88,6 +88,7 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
     };
     let (packages, moves, live) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     let jobs = BTreeMap::new();
+    let connectors = BTreeMap::new();
     let parts = migration_phases(PlanInput {
         cluster: &cluster,
         catalog: &catalog,
@@ -95,6 +96,7 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
         packages: &packages,
         resources: &[],
         jobs: &jobs,
+        connectors: &connectors,
         moves: &moves,
         options: &options,
         seed: "",

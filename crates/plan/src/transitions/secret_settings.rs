@@ -167,6 +167,11 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
     for secret in secret_settings(input.cluster, input.catalog) {
         values.push(secret.effective_value(input.cluster, input.facts, input.seed));
     }
+    for service in input.cluster.services.values() {
+        // Any variable counts as a secret there, and a short value may be an ordinary word.
+        let secrets = service.connector_secrets.values();
+        values.extend(secrets.filter(|value| value.len() >= 12).cloned());
+    }
     values.sort();
     values.dedup();
     values

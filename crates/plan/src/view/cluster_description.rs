@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_catalog::descriptor::{DriverAction, MetricsSpec, StatusProbes};
 use sdtd_catalog::{Catalog, Probe, hook_environment};
 use sdtd_inventory::Cluster;
+use sdtd_model::ChartSpec;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
@@ -38,6 +39,9 @@ pub struct ClusterDescription {
     /// Who can do what without a login.
     #[serde(default)]
     pub exposures: Vec<Exposure>,
+    /// The inventory's charts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub charts: Vec<ChartSpec>,
 }
 
 /// A host in a [`ClusterDescription`].
@@ -128,6 +132,7 @@ pub(crate) fn describe_cluster(
         exposures: list_exposures(context, cluster.firewall.as_ref())
             .inspect_err(|error| tracing::debug!(%error, "could not tell what is open"))
             .unwrap_or_default(),
+        charts: cluster.charts.clone(),
         view,
     }
 }
@@ -149,6 +154,7 @@ pub fn find_topic_service(
 fn remove_hook_probes(status: &mut StatusProbes, member: Option<&InstanceView>) {
     status.role.take_if(|probe| probe.runs_hook());
     status.version.take_if(|probe| probe.runs_hook());
+    status.connectors.take_if(|probe| probe.runs_hook());
     if !status.health.iter().any(Probe::runs_hook) {
         return;
     }

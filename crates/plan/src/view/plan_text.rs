@@ -128,6 +128,9 @@ fn write_wave(out: &mut String, plan: &Plan, wave: &Wave, detail: PlanDetail) {
     for change in &wave.jobs {
         let _ = writeln!(body, "  {}: {}", change.engine, change.text);
     }
+    for change in &wave.connectors {
+        let _ = writeln!(body, "  {}", change.text);
+    }
     for change in &wave.resources {
         let _ = writeln!(body, "  {}", change.text);
     }

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 
 use minijinja::value::{Serde, Value};
 
+use sdtd_catalog::RenderError;
 use sdtd_catalog::template_values::{
     ClusterValues, HostValues, InstanceValues, PathValues, SecurityValues, ServiceValues,
     TemplateValues,
 };
-use sdtd_inventory::Host;
+use sdtd_inventory::{Host, Service};
 use sdtd_model::security::SecurityPhase;
 use sdtd_plan_model::{InstanceView, RoleRef};
 
@@ -25,7 +26,7 @@ use crate::transitions::finalization::pinned_settings;
 use super::cluster_description::describe_cluster;
 
 impl RenderContext<'_> {
-    /// Builds all values that the templates of an instance can read.
+    /// Builds the values that the templates of an instance can read, with empty `references`.
     pub(crate) fn template_values(
         &self,
         service_context: &ServiceContext<'_>,
@@ -51,8 +52,30 @@ impl RenderContext<'_> {
             leaving: self.leaving_members(service_context),
             endpoints: self.balanced_endpoints(),
             services: self.other_services(service, host),
+            references: BTreeMap::new(),
+            connector_secrets: service.connector_secrets.clone(),
         };
         Value::from(Serde(&values))
+    }
+
+    /// Adds the references that a service uses to the values of one of its instances. They may have
+    /// secrets, so the cluster must have its generated values.
+    ///
+    /// # Errors
+    /// When a reference can't be rendered.
+    pub(crate) fn add_references(
+        &self,
+        service: &Service,
+        values: Value,
+    ) -> Result<Value, RenderError> {
+        if service.references.is_empty() {
+            return Ok(values);
+        }
+        let mut references = BTreeMap::new();
+        for name in &service.references {
+            references.insert(name, self.catalog.render_reference(name, &values)?);
+        }
+        Ok(minijinja::context! { references => Serde(&references), ..values })
     }
 
     /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty

@@ -21,6 +21,7 @@ use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan_model::job_model::JobChange;
 use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Wave};
 
+use super::connectors::apply_connector_change;
 use crate::exec::progress_pace::ProgressPace;
 use crate::exec::{BatchFailure, ExecutionReport, Executor};
 use crate::jobs::{HookAgent, JobRollout};
@@ -242,7 +243,10 @@ impl Executor {
             let needs = wave.after.iter().chain(&wave.after_on_host);
             self.events.emit(EventKind::WaveStarted {
                 wave: wave.title.clone(),
-                batches: wave.batches.len() + wave.resources.len() + wave.jobs.len(),
+                batches: wave.batches.len()
+                    + wave.resources.len()
+                    + wave.jobs.len()
+                    + wave.connectors.len(),
                 needs: needs.map(|n| plan.waves[*n].title.clone()).collect(),
             });
             self.with_view_of_wave(wave)
@@ -275,6 +279,7 @@ impl Executor {
         if problems == 0 {
             problems += self.apply_resource_changes(wave, completion).await;
             problems += self.apply_job_changes(wave, completion).await;
+            problems += self.apply_connector_changes(wave, completion).await;
         }
 
         // An interruption ends the wait for instances that start together, so they may not be
@@ -523,6 +528,32 @@ impl Executor {
             self.events.emit(EventKind::Checked {
                 who: change.engine.to_string(),
                 what: format!("job {}", change.job),
+                outcome,
+            });
+        }
+        problems
+    }
+
+    /// Applies a wave's connector changes in order, and returns how many failed. An interruption
+    /// counts as one.
+    async fn apply_connector_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
+        let mut problems = 0;
+        for change in &wave.connectors {
+            if self.is_stopped() {
+                return problems + 1;
+            }
+
+            let outcome = match apply_connector_change(&self.prober, change).await {
+                Ok(detail) => Outcome::Ok { detail },
+                Err(error) => {
+                    problems += 1;
+                    completion.lock_report().general.push(error.clone());
+                    Outcome::Failed { error }
+                }
+            };
+            self.events.emit(EventKind::Checked {
+                who: change.service.to_string(),
+                what: change.text.clone(),
                 outcome,
             });
         }

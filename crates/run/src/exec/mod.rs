@@ -16,6 +16,7 @@
 
 mod batch;
 mod completion;
+mod connectors;
 mod distribution_packages;
 pub mod log_excerpt;
 mod progress_pace;

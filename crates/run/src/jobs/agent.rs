@@ -1,4 +1,4 @@
-//! A job agent that is a hook on a host, and exchanges lines of JSON with sdtd.
+//! An agent for jobs or connectors that is a hook on a host, and exchanges lines of JSON with sdtd.
 
 use std::time::Duration;
 
@@ -73,6 +73,21 @@ impl HookAgent {
         Err(first_problem.unwrap_or_else(|| lost_agent_problem(engine, "has no reachable host")))
     }
 
+    /// Sends a request, and returns the agent's answer.
+    ///
+    /// # Errors
+    /// `JobRequestFailed` with the agent's lines if it refuses, or `JobAgentLost`.
+    pub async fn exchange<T: DeserializeOwned>(
+        &mut self,
+        request: &serde_json::Value,
+    ) -> Result<T, Problem> {
+        if let Err(error) = self.script.send_lines(&format!("{request}\n")).await {
+            debug!(engine = %self.engine, %error, "could not write to the job agent");
+            return Err(lost_agent_problem(&self.engine, "has ended"));
+        }
+        self.read_answer().await
+    }
+
     async fn read_answer<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         let engine = &self.engine;
         let deadline = tokio::time::Instant::now() + self.answer_within;
@@ -116,11 +131,7 @@ impl JobAgent for HookAgent {
             debug!(engine = %self.engine, job = name, kind, "asking the job agent");
         }
 
-        if let Err(error) = self.script.send_lines(&format!("{document}\n")).await {
-            debug!(engine = %self.engine, %error, "could not write to the job agent");
-            return Err(lost_agent_problem(&self.engine, "has ended"));
-        }
-        self.read_answer().await
+        self.exchange(&document).await
     }
 }
 

@@ -10,6 +10,7 @@
 //!
 //! [`jobs`] and [`security`] ask the running services for what the facts do not show.
 
+pub mod connectors;
 pub(crate) mod facts;
 pub mod jobs;
 mod leaving_hosts;

@@ -18,6 +18,7 @@ use sdtd_plan::transitions::packages_in_use::different_package_warnings;
 use sdtd_plan::transitions::relocation::{is_relocated, relocation_refusal};
 use sdtd_plan_model::Plan;
 
+use crate::observe::connectors::observe_connectors;
 use crate::observe::jobs::observe_jobs;
 use crate::observe::observe_majority;
 use crate::observe::plaintext_clients::find_plaintext_clients;
@@ -116,24 +117,31 @@ async fn plan_deployment(
     };
 
     // All questions to the cluster at once: on a slow network each takes its time.
-    let ((logins, unlisted_logins), jobs, moves, mut resources, live, few_replicas) = tokio::try_join!(
-        async { Ok(plan_logins(&asked).await) },
-        async { Ok(observe_jobs(session, asked.observed).await) },
-        async {
-            let mut moves = plan_moves(&asked, &placement).await?;
-            add_vote_repairs(&asked, &placement, &mut moves).await?;
-            Ok(moves)
-        },
-        compare_resources(&asked),
-        find_dynamic_drift(&asked),
-        async { Ok(few_replicas_notes(&asked, &placement).await) },
-    )?;
+    let ((logins, unlisted_logins), (jobs, connectors), moves, mut resources, live, few_replicas) =
+        tokio::try_join!(
+            async { Ok(plan_logins(&asked).await) },
+            async {
+                Ok(tokio::join!(
+                    observe_jobs(session, asked.observed),
+                    observe_connectors(session, asked.observed)
+                ))
+            },
+            async {
+                let mut moves = plan_moves(&asked, &placement).await?;
+                add_vote_repairs(&asked, &placement, &mut moves).await?;
+                Ok(moves)
+            },
+            compare_resources(&asked),
+            find_dynamic_drift(&asked),
+            async { Ok(few_replicas_notes(&asked, &placement).await) },
+        )?;
     resources.extend(logins);
 
     let input = PlanInput {
         packages: &packages,
         resources: &resources,
         jobs: &jobs,
+        connectors: &connectors,
         moves: &moves,
         live: &live,
         ..planner.input()

@@ -136,7 +136,7 @@ fn generate_secrets(
     (session.config.hide_secrets)(secrets.values_to_mask());
 
     for cluster in [&mut observed.cluster, &mut session.inventory] {
-        cluster.give_passwords_to_apps(&secrets.passwords);
+        cluster.hand_out_passwords(&session.config.catalog, &secrets.passwords);
     }
     Ok(())
 }

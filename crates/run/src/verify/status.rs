@@ -10,6 +10,7 @@ use sdtd_catalog::descriptor::StatusProbes;
 use sdtd_driver::ProbeAnswer;
 use sdtd_model::text_for_people::count_noun;
 use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::connector_model::ConnectorReport;
 
 use super::probe::Prober;
 
@@ -27,6 +28,9 @@ pub struct InstanceStatus {
     pub is_healthy: bool,
     /// A few words on its health, or why it is not healthy.
     pub health: String,
+    /// The connectors of its service with its own tasks; `None` if it reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connectors: Option<Vec<ConnectorReport>>,
 }
 
 impl InstanceStatus {
@@ -89,7 +93,29 @@ impl Prober {
                 }
             }
         }
+
+        if status.is_healthy {
+            status.connectors = self.probe_connectors(member).await;
+        }
         status
+    }
+
+    /// Asks an instance about connectors; `None` if its role has none, or it does not answer.
+    pub async fn probe_connectors(&self, member: &InstanceView) -> Option<Vec<ConnectorReport>> {
+        let probe = self
+            .view
+            .role_view(&member.id)?
+            .status
+            .connectors
+            .as_ref()?;
+        let answer = self.probe_instance(probe, member).await;
+        let Some(text) = answer.value() else {
+            debug!(instance = %member.id, ?answer, "no report of connectors");
+            return None;
+        };
+        serde_json::from_str(text)
+            .inspect_err(|error| debug!(instance = %member.id, %error, "an invalid report"))
+            .ok()
     }
 }
 

@@ -58,7 +58,7 @@ pub struct DashboardArgs {
     /// Offer no actions.
     #[arg(long)]
     read_only: bool,
-    /// Hide the contents of messages.
+    /// Hide the contents of messages, and the charts of their values.
     #[arg(long, conflicts_with = "messages")]
     no_messages: bool,
     /// Show the contents of messages beyond loopback too.
@@ -301,6 +301,8 @@ async fn open_connection(run: &CommandRun) -> ClusterConnection {
             .unwrap_or_default(),
         scalable_roles: scalable.map(ToString::to_string).collect(),
         drills,
+        topic_service: find_topic_service(&observed.cluster, &session.config.catalog),
+        charts: observed.cluster.charts.clone(),
         prober,
     }
 }

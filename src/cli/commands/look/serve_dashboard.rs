@@ -201,6 +201,8 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
         exposures: description.exposures,
         scalable_roles: Vec::new(),
         drills: Vec::new(),
+        topic_service: description.topics,
+        charts: description.charts,
     })
 }
 

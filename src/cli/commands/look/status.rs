@@ -25,6 +25,7 @@ use sdtd_plan::transitions::version_advice::{NewerVersion, newer_versions, suppo
 use sdtd_plan::transitions::{migrations, versions};
 use sdtd_plan_model::InstanceView;
 use sdtd_run::fleet::ConnectResult;
+use sdtd_run::observe::connectors::observe_connectors;
 use sdtd_run::observe::jobs::observe_jobs;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::observe::security::security_notes;
@@ -41,6 +42,7 @@ use crate::cli::context::unreachable::{
 };
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::output_error;
+use crate::report::connector_table::{ConnectorRow, connector_rows, write_connector_table};
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
 use crate::report::{format_duration, standard_output};
 
@@ -98,6 +100,8 @@ struct StatusDocument<'a> {
     instances: &'a [InstanceRow],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<JobRow>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    connectors: Vec<ConnectorRow>,
     unreachable: Vec<String>,
     /// The problems of hosts that answer, but refuse the login or sudo.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -125,7 +129,7 @@ struct StatusDocument<'a> {
 ///
 /// # Errors
 /// `Unreachable` if half of the hosts are, or one refuses sdtd. Else `Unverified` if a host is off,
-/// an instance or a job is unhealthy, or a restore is unfinished.
+/// an instance, a job or a connector is unhealthy, or a restore is unfinished.
 pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -> CommandResult {
     let mut brief = global.without_stragglers();
     if args.watch {
@@ -169,12 +173,14 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         .session
         .create_prober(run.session.cluster_view(&observed))
         .with_shared_answers();
-    let (boards, mut security, rows, engines) = tokio::join!(
+    let (boards, mut security, rows, engines, connectors) = tokio::join!(
         examine_boards(&prober.connected_hosts, &prober.view),
         security_notes(&run.session, &observed, &prober),
         instance_rows(&prober, &observed.facts, failed),
-        observe_jobs(&run.session, &observed)
+        observe_jobs(&run.session, &observed),
+        observe_connectors(&run.session, &observed)
     );
+    let connectors = connector_rows(&observed.cluster, &connectors);
     let mut jobs = job_rows(&observed.cluster, &engines);
     jobs.retain(|job| !job.removed);
 
@@ -197,7 +203,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
 
     let healthy = restores.is_empty()
         && rows.iter().all(|row| row.healthy || row.leaving)
-        && jobs.iter().all(|job| job.healthy);
+        && jobs.iter().all(|job| job.healthy)
+        && connectors.iter().all(|connector| connector.healthy);
     let blocked = match healthy {
         true => BlockedPartitions::default(),
         false => find_blocked_partitions(run, &observed).await,
@@ -206,6 +213,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         &observed,
         &rows,
         &jobs,
+        &connectors,
         restores.len(),
         blocked.count,
         &boards,
@@ -224,6 +232,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             boards,
             instances: &rows,
             jobs,
+            connectors,
             security,
             versions: support_warnings(input),
             newer: newer_versions(input),
@@ -245,6 +254,10 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             "Instance", "State", "Role", "Version", "Up", "Memory", "Address", "Health",
         ];
         out.write_table(&headers, &table).map_err(output_error)?;
+        if !connectors.is_empty() {
+            out.write_line("").map_err(output_error)?;
+            write_connector_table(&mut out, &connectors).map_err(output_error)?;
+        }
         if !jobs.is_empty() {
             out.write_line("").map_err(output_error)?;
             write_job_table(&mut out, &jobs).map_err(output_error)?;
@@ -326,6 +339,7 @@ fn summarize(
     observed: &Observed,
     rows: &[InstanceRow],
     jobs: &[JobRow],
+    connectors: &[ConnectorRow],
     unfinished_restores: usize,
     blocked_partitions: usize,
     boards: &[Alert],
@@ -348,6 +362,7 @@ fn summarize(
     let (stopped, ailing): (Vec<_>, Vec<_>) = unhealthy.partition(|row| row.state != "active");
     let ids_of = |rows: Vec<&InstanceRow>| Vec::from_iter(rows.iter().map(|r| r.instance.clone()));
     let failed_jobs = jobs.iter().filter(|job| !job.healthy).count();
+    let idle_connectors = connectors.iter().filter(|one| !one.healthy).count();
 
     let mut faults = Vec::new();
     faults.extend(clause(names_of(silent), "does not answer", "do not answer"));
@@ -355,6 +370,12 @@ fn summarize(
     faults.extend(clause(ids_of(stopped), "is down", "are down"));
     faults.extend(clause(ids_of(ailing), "is not healthy", "are not healthy"));
     for (count, noun, one, many) in [
+        (
+            idle_connectors,
+            "connector",
+            "carries no data",
+            "carry no data",
+        ),
         (failed_jobs, "job", "is not healthy", "are not healthy"),
         (
             unfinished_restores,

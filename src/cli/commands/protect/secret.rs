@@ -38,7 +38,9 @@ pub struct SecretArgs {
 /// # Errors
 /// When the cluster has no such secret, or no reachable host keeps it.
 pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -> CommandResult {
-    let opened = open_inventory(global, &args.inventory.clone().into())?;
+    let mut opened = open_inventory(global, &args.inventory.clone().into())?;
+    // Scripts take all output for the secret.
+    opened.loaded.warnings.findings.clear();
     if args.store_sudo_password {
         return store_sudo_password(global, opened).await;
     }

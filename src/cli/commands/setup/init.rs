@@ -124,7 +124,7 @@ fn ask_for_draft(
         parse_cluster_name,
     )?;
     let hosts = ask_for_hosts(asking, args)?;
-    let chosen = ask_for_services(asking, args, catalog)?;
+    let chosen = ask_for_services(asking, args, catalog, hosts.len())?;
     let services = ask_for_counts(asking, args, catalog, &chosen, hosts.len())?;
     Ok(InventoryDraft {
         cluster,
@@ -261,6 +261,7 @@ fn ask_for_services(
     asking: QuestionMode,
     args: &InitArgs,
     catalog: &Catalog,
+    host_count: usize,
 ) -> Result<ChosenServices, CommandFailure> {
     let choices = list_choices(catalog);
     let suggested: Vec<&str> = catalog
@@ -276,7 +277,7 @@ fn ask_for_services(
 
     let given = (!args.services.is_empty()).then(|| args.services.join(" "));
     asking.answer_for(given.as_deref(), &question, |text| {
-        parse_services(text, &choices, catalog)
+        parse_services(text, &choices, catalog, host_count)
     })
 }
 
@@ -321,6 +322,7 @@ fn parse_services(
     text: &str,
     choices: &[ServiceChoice<'_>],
     catalog: &Catalog,
+    host_count: usize,
 ) -> Result<ChosenServices, CommandFailure> {
     let mut wanted = Vec::new();
     let mut variants = BTreeMap::new();
@@ -343,7 +345,7 @@ fn parse_services(
     }
 
     Ok(ChosenServices {
-        names: catalog.with_dependencies(&wanted, &variants),
+        names: catalog.with_dependencies(&wanted, &variants, host_count > 1),
         variants,
     })
 }

@@ -1,5 +1,5 @@
-//! `sdtd lock-requirements`: resolves an app's Python requirements for the hosts, and writes their
-//! lock file.
+//! `sdtd lock-requirements`: resolves an app's Python requirements for the hosts, or the jars of a
+//! plugin, and writes their lock file.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::CpuArchitecture;
+use sdtd_packages::JarRoots;
 use sdtd_packages::wheels::{HostPlatform, LockError, lock_requirements};
 
 use crate::cli::args::global::GlobalArgs;
@@ -19,7 +20,7 @@ use crate::report::{count_noun, print_note, standard_output};
 
 #[derive(Debug, Args)]
 pub struct LockRequirementsArgs {
-    /// A requirements.txt, pyproject.toml or uv.lock. The file requirements.lock is written beside it; dev.txt would give dev.lock.
+    /// A requirements.txt, pyproject.toml or uv.lock. The file requirements.lock is written beside it; dev.txt would give dev.lock. Or NAME.roots with Maven coordinates, which gives NAME.lock.
     file: PathBuf,
     /// The architectures of the hosts (x86_64, aarch64, armhf).
     #[arg(long, value_name = "ARCH,…", value_delimiter = ',', default_value = "aarch64,x86_64", value_parser = CpuArchitecture::parse_any)]
@@ -42,8 +43,15 @@ pub(crate) async fn run_lock_requirements_command(
     if !args.file.is_file() || lock_file == args.file {
         let cause = format!("{} is not a file of requirements", args.file.display());
         let problem = Problem::new(ErrorCode::InvalidArgument, cause)
-            .with_help("name a requirements.txt, pyproject.toml or uv.lock");
+            .with_help("name a requirements.txt, pyproject.toml, uv.lock or NAME.roots");
         return Err(CommandFailure::new(FailureKind::Usage, problem));
+    }
+    if args
+        .file
+        .extension()
+        .is_some_and(|ending| ending == "roots")
+    {
+        return lock_jars(global, &args.file, &lock_file).await;
     }
 
     let mut platforms = Vec::new();
@@ -66,10 +74,7 @@ pub(crate) async fn run_lock_requirements_command(
     let hosts = describe_platforms(&locked.platforms);
     let mut text = format!("# Written by `sdtd lock-requirements` for {hosts}; do not edit.\n");
     text.extend(locked.entries.iter().map(|entry| format!("{entry}\n")));
-    std::fs::write(&lock_file, text).map_err(|error| {
-        let cause = format!("{}: {error}", lock_file.display());
-        CommandFailure::from_cause(FailureKind::Failed, ErrorCode::LocalFileFailed, cause)
-    })?;
+    std::fs::write(&lock_file, text).map_err(|error| file_failure(&lock_file, &error))?;
 
     let count = locked.entries.len();
     let wheels = locked.added_wheels.iter();
@@ -86,6 +91,46 @@ pub(crate) async fn run_lock_requirements_command(
         "{}: {packages} locked for {hosts}",
         lock_file.display()
     ))
+}
+
+async fn lock_jars(
+    global: &GlobalArgs,
+    file: &Path,
+    lock_file: &Path,
+) -> Result<(), CommandFailure> {
+    let text = std::fs::read_to_string(file).map_err(|error| file_failure(file, &error))?;
+    let roots = JarRoots::parse(&text).map_err(|error| {
+        let problem = Problem::new(
+            ErrorCode::InvalidArgument,
+            format!("{}: {error}", file.display()),
+        )
+        .with_help("write a jar on each line, such as `org.example:thing:1.0`");
+        CommandFailure::new(FailureKind::Usage, problem)
+    })?;
+    let lock = roots.lock().await.map_err(|error| {
+        let problem = Problem::new(error.code(), error.to_string()).with_help(
+            "check the coordinates, and that `mvn` is installed and reaches its repository",
+        );
+        CommandFailure::new(FailureKind::Failed, problem)
+    })?;
+
+    let head =
+        "# Written by `sdtd lock-requirements`: group:artifact:version[:classifier] SHA-256.";
+    let text = format!("{head}\n{}", lock.canonical_text());
+    std::fs::write(lock_file, text).map_err(|error| file_failure(lock_file, &error))?;
+
+    let count = lock.jars.len();
+    if global.json {
+        let result = serde_json::json!({ "file": lock_file, "packages": count });
+        return standard_output().write_json(&result).map_err(output_error);
+    }
+    let jars = count_noun(count, "jar");
+    print_text(&format!("{}: {jars} locked", lock_file.display()))
+}
+
+fn file_failure(file: &Path, error: &std::io::Error) -> CommandFailure {
+    let cause = format!("{}: {error}", file.display());
+    CommandFailure::from_cause(FailureKind::Failed, ErrorCode::LocalFileFailed, cause)
 }
 
 fn lock_file_for(file: &Path) -> PathBuf {

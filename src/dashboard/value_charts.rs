@@ -1,0 +1,122 @@
+//! Streams the points of a page's charts of values to the browser.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Query, State};
+use axum::http::HeaderMap;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, StreamExt};
+use minijinja::context;
+use minijinja::value::Serde;
+use serde_json::{Value as Json, json};
+
+use sdtd_model::ChartSpec;
+use sdtd_traffic::quantities::{now_ms, parse_duration};
+use sdtd_traffic::value_chart::MOST_LINES;
+
+use super::chart_feeds::{ChartFeed, open_feed};
+use super::message_search::split_conditions;
+use super::page_renderer::render_template;
+use super::pages::QueryParameters;
+use super::shared_state::Dashboard;
+use super::translation::PageLanguage;
+
+/// How often a page gets the new points.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(400);
+
+/// Returns the chart that the form on a topic's page asks for; `None` until it has a field.
+pub(super) fn chart_of_query(query: &QueryParameters) -> Option<ChartSpec> {
+    let text = |name: &str| query.get(name).cloned().unwrap_or_default();
+    let window_s = parse_duration(&text("window")).map(|window| window.as_secs());
+    let window_s = window_s
+        .ok()
+        .filter(|one| ChartSpec::WINDOWS_S.contains(one));
+
+    let spec = ChartSpec {
+        title: String::new(),
+        topic: text("name"),
+        value: text("value"),
+        by: text("by"),
+        conditions: split_conditions(&text("where"))
+            .map(str::to_owned)
+            .collect(),
+        window_s: window_s.unwrap_or(ChartSpec::DEFAULT_WINDOW_S),
+    };
+    (!spec.value.is_empty()).then_some(spec)
+}
+
+/// A chart on one page, and what that page has of it.
+struct ChartView {
+    spec: ChartSpec,
+    /// The feed that the page has points of, and how many messages it had read by then.
+    shown: Option<(Arc<ChartFeed>, u64)>,
+}
+
+impl ChartView {
+    /// Returns the points that the page lacks, and the text on what the chart leaves out.
+    fn take_update(&mut self, dashboard: &Arc<Dashboard>, language: PageLanguage) -> Json {
+        let mut update =
+            json!({ "now": now_ms() / 1000, "window": self.spec.window_s, "lines": {} });
+        let mut values = context! { spec => Serde(&self.spec), most_lines => MOST_LINES };
+
+        match open_feed(dashboard, &self.spec) {
+            Err(problem) => values = context! { problem, ..values },
+            Ok(feed) => {
+                let shown = self.shown.take().filter(|(one, _)| Arc::ptr_eq(one, &feed));
+                let state = feed.lock();
+                let chart = &state.chart;
+                let lines = chart.points_since(shown.map_or(0, |(_, read)| read));
+                values = context! {
+                    problem => state.problem.clone(),
+                    counts => Serde(chart.counts),
+                    interval_ms => chart.interval_s() * 1000,
+                    is_empty => lines.is_empty(),
+                    ..values
+                };
+                update["lines"] = json!(lines);
+                self.shown = Some((Arc::clone(&feed), chart.counts.read));
+            }
+        }
+        update["note"] = render_template("chart-note.html", language, values).into();
+        update
+    }
+}
+
+/// Streams the chart in the query, or else those of the inventory. Each event is a JSON list with
+/// the update of each chart.
+pub(super) async fn stream_charts(
+    State(dashboard): State<Arc<Dashboard>>,
+    Query(query): Query<QueryParameters>,
+    headers: HeaderMap,
+) -> Response {
+    let language = PageLanguage::of_request(&headers);
+    let specs = match chart_of_query(&query) {
+        Some(spec) => vec![spec],
+        None => dashboard.current_state().charts().to_vec(),
+    };
+    let views = Vec::from_iter(
+        specs
+            .into_iter()
+            .map(|spec| ChartView { spec, shown: None }),
+    );
+
+    let mut timer = tokio::time::interval(UPDATE_INTERVAL);
+    timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+    let updates = stream::unfold(
+        (dashboard, views, timer),
+        move |(dashboard, mut views, mut timer)| async move {
+            timer.tick().await;
+            let updates = views
+                .iter_mut()
+                .map(|view| view.take_update(&dashboard, language));
+            let event = Event::default().data(Json::from_iter(updates).to_string());
+            Some((event, (dashboard, views, timer)))
+        },
+    );
+    Sse::new(updates.map(Ok::<_, Infallible>))
+        .keep_alive(KeepAlive::default())
+        .into_response()
+}

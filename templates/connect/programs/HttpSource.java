@@ -1,0 +1,327 @@
+// Written by sdtd; it is overwritten by the next deploy.
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.net.*;
+import java.util.*;
+import java.util.concurrent.*;
+import java.util.regex.Pattern;
+import java.util.zip.GZIPInputStream;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigDef.Importance;
+import org.apache.kafka.common.config.ConfigDef.Type;
+import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.common.config.types.Password;
+import org.apache.kafka.connect.connector.Task;
+import org.apache.kafka.connect.data.Schema;
+import org.apache.kafka.connect.source.SourceConnector;
+import org.apache.kafka.connect.source.SourceRecord;
+import org.apache.kafka.connect.source.SourceTask;
+
+/**
+ * Polls an HTTP API that answers with JSON, and writes a message for each element (docs/connectors.md).
+ *
+ * 1. A request that fails is tried again for ever, and its cause is the task's note.
+ * 2. The offset is the time of the last answer, so a restart does not use up the API's quota.
+ * 3. No text names the query of the address, or a header: either may be the API's key.
+ */
+public final class HttpSource extends SourceConnector {
+    private static final Pattern DURATION = Pattern.compile("([1-9]\\d{0,5})(ms|s|m|h|d)");
+    private static final Map<String, Long> UNITS_MS = Map.of("ms", 1L, "s", 1000L, "m", 60_000L, "h", 3_600_000L, "d", 86_400_000L);
+    private static final ConfigDef SETTINGS = new ConfigDef()
+        .define("url", Type.PASSWORD, ConfigDef.NO_DEFAULT_VALUE, (key, url) -> parseUrl(url), Importance.HIGH, "The API's address.")
+        .define("topic", Type.STRING, Importance.HIGH, "The topic of the messages.")
+        .define("key", Type.LIST, "", Importance.HIGH, "The fields of an element that make its key.")
+        .define("items", Type.STRING, "", Importance.MEDIUM, "The field of the answer that has the list of elements.")
+        .define("interval", Type.STRING, "1m", HttpSource::parseMs, Importance.HIGH, "The time between two requests.")
+        .define("timeout", Type.STRING, "30s", HttpSource::parseMs, Importance.LOW, "How long an answer may take.")
+        .define("changes_only", Type.BOOLEAN, false, Importance.MEDIUM, "Whether an element that was in the last answer is left out.");
+
+    private Map<String, String> settings;
+
+    private static long parseMs(String key, Object text) {
+        var found = DURATION.matcher(String.valueOf(text));
+        if (!found.matches()) {
+            throw new ConfigException("`" + key + "` must be a time with its unit, such as 30s or 5m");
+        }
+        return Long.parseLong(found.group(1)) * UNITS_MS.get(found.group(2));
+    }
+
+    private static URL parseUrl(Object url) {
+        try {
+            var parsed = new URI(url == null ? "" : ((Password) url).value());
+            if (parsed.getHost() != null && parsed.getScheme() != null && parsed.getScheme().matches("https?")) {
+                return parsed.toURL();
+            }
+        } catch (URISyntaxException | MalformedURLException invalid) {
+            // Its message would show the address.
+        }
+        throw new ConfigException("`url` must be an address that begins with http:// or https://, with %20 for a space");
+    }
+
+    /** A cause for people, which has no secret. */
+    private static final class RequestFailure extends Exception {
+        RequestFailure(String cause) {
+            super(cause);
+        }
+    }
+
+    /** The connector's only task. */
+    public static final class Poller extends SourceTask {
+        /** It keeps all digits of a number. */
+        private static final ObjectMapper JSON = new ObjectMapper()
+            .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS, DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
+            .configure(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES, false);
+        /** A parsed answer takes about ten times its size, and all tasks share the heap. */
+        private static final long MOST_BYTES = Runtime.getRuntime().maxMemory() / 24;
+        private static final long FIRST_RETRY_MS = 5000;
+        /** Connect can only stop or move a task between two calls of poll(). */
+        private static final long LONGEST_POLL_MS = 200;
+
+        private AbstractConfig config;
+        private URL url;
+        private TaskNote note;
+        private Map<String, Integer> partition;
+        private long intervalMs, timeoutMs, retryMs = FIRST_RETRY_MS, dueMs;
+        private FutureTask<JsonNode> request;
+        private Set<String> lastElements = Set.of();
+
+        @Override
+        public void start(Map<String, String> settings) {
+            config = new AbstractConfig(SETTINGS, settings, false);
+            url = parseUrl(config.getPassword("url"));
+            intervalMs = parseMs("interval", config.getString("interval"));
+            timeoutMs = parseMs("timeout", config.getString("timeout"));
+            note = new TaskNote(settings);
+
+            // Other settings have an offset of their own, so that they are tried at once.
+            partition = Map.of("settings", settings.hashCode());
+            var offset = context.offsetStorageReader().offset(partition);
+            if (offset != null) {
+                dueMs = Math.min(((Number) offset.get("time")).longValue(), System.currentTimeMillis()) + intervalMs;
+                note.noteSuccess("");
+            }
+        }
+
+        @Override
+        public List<SourceRecord> poll() throws InterruptedException {
+            if (request == null) {
+                long waitMs = dueMs - System.currentTimeMillis();
+                if (waitMs > 0) {
+                    Thread.sleep(Math.min(waitMs, LONGEST_POLL_MS));
+                    return null;
+                }
+                dueMs = System.currentTimeMillis() + intervalMs;
+                request = new FutureTask<>(this::fetchAnswer);
+                var thread = new Thread(request, "http-source");
+                thread.setDaemon(true);
+                thread.start();
+            }
+
+            try {
+                var records = createRecords(request.get(LONGEST_POLL_MS, TimeUnit.MILLISECONDS));
+                request = null;
+                retryMs = FIRST_RETRY_MS;
+                return records;
+            } catch (TimeoutException stillWaiting) {
+                return null;
+            } catch (ExecutionException | RequestFailure error) {
+                var cause = error instanceof RequestFailure ? error : error.getCause();
+                note.noteFailure(url.getHost() + (url.getPort() < 0 ? "" : ":" + url.getPort()) + " " + describeFailure(cause));
+                request = null;
+                dueMs = System.currentTimeMillis() + Math.min(retryMs, intervalMs);
+                retryMs = Math.min(retryMs * 2, intervalMs);
+                return null;
+            }
+        }
+
+        private String describeFailure(Throwable error) {
+            if (error instanceof RequestFailure) {
+                return error.getMessage();
+            } else if (error instanceof SocketTimeoutException) {
+                return "does not answer within " + config.getString("timeout");
+            } else if (error instanceof UnknownHostException) {
+                return "is not a name that the worker's host can resolve";
+            }
+            var message = Objects.toString(error.getMessage(), error.getClass().getSimpleName());
+            return "can't be reached: " + message.replace(url.toString(), "its address");
+        }
+
+        private JsonNode fetchAnswer() throws IOException, RequestFailure {
+            long deadlineMs = System.currentTimeMillis() + timeoutMs;
+            var connection = openConnection();
+            var body = new ByteArrayOutputStream();
+            try {
+                checkStatus(connection);
+                boolean isPacked = "gzip".equalsIgnoreCase(connection.getContentEncoding());
+                var input = isPacked ? new GZIPInputStream(connection.getInputStream()) : connection.getInputStream();
+                var buffer = new byte[16384];
+                for (int length; (length = input.read(buffer)) >= 0; ) {
+                    body.write(buffer, 0, length);
+                    if (body.size() > MOST_BYTES) {
+                        throw new RequestFailure("answers with more than " + MOST_BYTES / 1_000_000 + " MB: ask for less, or raise `heap:` of connect");
+                    } else if (System.currentTimeMillis() > deadlineMs) {
+                        throw new SocketTimeoutException();
+                    }
+                }
+            } finally {
+                connection.disconnect();
+            }
+
+            try {
+                var answer = JSON.readTree(body.toByteArray());
+                if (answer.isMissingNode()) {
+                    throw new RequestFailure("answers with nothing instead of JSON");
+                }
+                return answer;
+            } catch (JsonProcessingException invalid) {
+                // The answer is not shown: an error page often repeats the request.
+                boolean isHtml = body.toString(UTF_8).stripLeading().startsWith("<");
+                throw new RequestFailure(isHtml ? "answers with HTML or XML instead of JSON" : "answers with something that is not JSON, or is cut off");
+            }
+        }
+
+        private HttpURLConnection openConnection() throws IOException, RequestFailure {
+            var connection = (HttpURLConnection) url.openConnection();
+            connection.setConnectTimeout((int) Math.min(timeoutMs, Integer.MAX_VALUE));
+            connection.setReadTimeout(connection.getConnectTimeout());
+            // Another server must not get the headers.
+            connection.setInstanceFollowRedirects(false);
+            connection.setRequestProperty("Accept", "application/json");
+            connection.setRequestProperty("Accept-Encoding", "gzip");
+            connection.setRequestProperty("User-Agent", "sdtd-http-source");
+            if (url.getUserInfo() != null) {
+                var login = URLDecoder.decode(url.getUserInfo().replace("+", "%2B"), UTF_8);
+                connection.setRequestProperty("Authorization", "Basic " + Base64.getEncoder().encodeToString(login.getBytes(UTF_8)));
+            }
+            for (var header : config.originalsWithPrefix("header.").entrySet()) {
+                try {
+                    connection.setRequestProperty(header.getKey(), header.getValue().toString().strip());
+                } catch (IllegalArgumentException invalid) {
+                    throw new RequestFailure("is not asked, since `header." + header.getKey() + "` is not a valid header");
+                }
+            }
+            return connection;
+        }
+
+        private static void checkStatus(HttpURLConnection connection) throws IOException, RequestFailure {
+            int status = connection.getResponseCode();
+            var start = "answers with status " + status;
+            if (status == 401 || status == 403) {
+                throw new RequestFailure(start + ": its key is missing or wrong");
+            } else if (status == 429) {
+                throw new RequestFailure(start + ": it gets too many requests; raise `interval`");
+            } else if (status / 100 == 3) {
+                var target = Objects.toString(connection.getHeaderField("Location"), "").replaceFirst("(?<!/)/(?!/).*|\\?.*", "");
+                throw new RequestFailure(start + ": write the address that it redirects to as `url`" + (target.isEmpty() ? "" : ", at " + target));
+            } else if (status / 100 != 2) {
+                throw new RequestFailure(start);
+            }
+        }
+
+        private List<SourceRecord> createRecords(JsonNode answer) throws RequestFailure {
+            var items = config.getString("items");
+            var list = items.isEmpty() ? answer : findField(answer, items);
+            if (list == null) {
+                var fields = new ArrayList<String>();
+                answer.fieldNames().forEachRemaining(fields::add);
+                throw new RequestFailure("answers without the field `" + items + "`; its fields are " + fields.subList(0, Math.min(10, fields.size())));
+            }
+
+            var records = new ArrayList<SourceRecord>();
+            var elements = new HashSet<String>();
+            long nowMs = System.currentTimeMillis();
+            int count = 0, withoutKey = 0;
+            for (var element : list.isArray() ? list : List.of(list)) {
+                var key = readKey(element);
+                var value = element.toString();
+                count++;
+                withoutKey += key == null && !config.getList("key").isEmpty() ? 1 : 0;
+                if (config.getBoolean("changes_only")) {
+                    elements.add(value);
+                }
+                if (!lastElements.contains(value)) {
+                    records.add(new SourceRecord(partition, Map.of("time", nowMs), config.getString("topic"), null,
+                        Schema.OPTIONAL_STRING_SCHEMA, key, Schema.STRING_SCHEMA, value, nowMs));
+                }
+            }
+            lastElements = elements;
+
+            if (withoutKey > 0) {
+                note.noteSuccess(withoutKey + " of " + count + " elements lack a field of `key`, and are sent without a key"
+                    + (list.isArray() ? "" : "; if the answer has a list, name it with `items`"));
+            } else {
+                note.noteSuccess(count == 0 ? "the last answer had no elements" : "");
+            }
+            return records;
+        }
+
+        /** Returns the fields of the key with a slash between them; null if there are none, or one is missing. */
+        private String readKey(JsonNode element) {
+            var parts = new ArrayList<String>();
+            for (var path : config.getList("key")) {
+                var field = findField(element, path);
+                if (field == null) {
+                    return null;
+                }
+                parts.add(field.isValueNode() ? field.asText() : field.toString());
+            }
+            return parts.isEmpty() ? null : String.join("/", parts);
+        }
+
+        /** Returns a field by its name, or by names and indexes with dots between them; null if it is missing or null. */
+        private static JsonNode findField(JsonNode value, String path) {
+            var field = value.has(path) ? value.get(path) : value.at("/" + path.replace("~", "~0").replace("/", "~1").replace('.', '/'));
+            return field.isMissingNode() || field.isNull() ? null : field;
+        }
+
+        @Override
+        public void stop() {
+            if (note != null) {
+                note.close();
+            }
+        }
+
+        @Override
+        public String version() {
+            return "1";
+        }
+    }
+
+    @Override
+    public void start(Map<String, String> given) {
+        settings = new HashMap<>(given);
+        settings.put(TaskNote.TASK_NUMBER, "0");
+    }
+
+    @Override
+    public List<Map<String, String>> taskConfigs(int mostTasks) {
+        return List.of(settings);
+    }
+
+    @Override
+    public Class<? extends Task> taskClass() {
+        return Poller.class;
+    }
+
+    @Override
+    public void stop() {
+    }
+
+    @Override
+    public ConfigDef config() {
+        return SETTINGS;
+    }
+
+    @Override
+    public String version() {
+        return "1";
+    }
+}

@@ -1,0 +1,363 @@
+// Written by sdtd; it is overwritten by the next deploy.
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.net.URLDecoder;
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.*;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.regex.Pattern;
+import org.apache.kafka.common.config.*;
+import org.apache.kafka.common.config.ConfigDef.Importance;
+import org.apache.kafka.common.config.ConfigDef.Type;
+import org.apache.kafka.connect.connector.Task;
+import org.apache.kafka.connect.errors.DataException;
+import org.apache.kafka.connect.errors.RetriableException;
+import org.apache.kafka.connect.json.JsonConverter;
+import org.apache.kafka.connect.sink.SinkConnector;
+import org.apache.kafka.connect.sink.SinkRecord;
+import org.apache.kafka.connect.sink.SinkTask;
+import org.postgresql.util.PSQLException;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Writes JSON messages to a table of PostgreSQL, each exactly once (docs/connectors.md).
+ *
+ * 1. Rows are committed before put() returns, and Connect commits offsets only after that.
+ * 2. A message's place is its row's key, so one that comes again adds no row. Its time is part of that key, since a
+ *    topic that is created again begins at offset 0.
+ * 3. A message that PostgreSQL refuses goes to the dead-letter topic. Any other error is tried again for ever.
+ */
+public final class PostgresSink extends SinkConnector {
+    private static final String DEAD_LETTERS = "errors.deadletterqueue.topic.name";
+    private static final Pattern URL = Pattern.compile("postgres(?:ql)?://(?:([^:@/]*)(?::([^@]*))?@)?([^/?]+/[^?]+)(?:\\?(.*))?");
+    /** Only types to which a text can be cast in a generated column. */
+    private static final Pattern COLUMN = Pattern.compile("(text|boolean|integer|bigint|numeric|real|double precision|uuid|jsonb)(?: from (.+))?");
+    private static final List<String> OWN_COLUMNS = List.of("topic", "kafka_partition", "kafka_offset", "time", "key", "value");
+    private static final ConfigDef SETTINGS = new ConfigDef()
+        .define("database", Type.PASSWORD, Importance.HIGH, "The database, as postgresql://USER:PASSWORD@HOST:PORT/NAME or a URL for JDBC.")
+        .define("table", Type.STRING, Importance.HIGH, "The table, which is created if it is missing.");
+
+    private Map<String, String> settings;
+
+    @Override
+    public Config validate(Map<String, String> given) {
+        var values = new ArrayList<>(SETTINGS.validate(given));
+        given.forEach((key, value) -> {
+            var problem = findProblem(key, Objects.toString(value, ""));
+            if (problem != null) {
+                values.removeIf(other -> other.name().equals(key));
+                values.add(new ConfigValue(key, null, List.of(), new ArrayList<>(List.of("`" + key + "` " + problem))));
+            }
+        });
+        return new Config(values);
+    }
+
+    private static String findProblem(String key, String value) {
+        if (key.equals("database") && !value.startsWith("jdbc:postgresql:") && !URL.matcher(value).matches()) {
+            return "must have the form postgresql://USER:PASSWORD@HOST:PORT/NAME";
+        } else if (key.equals("table") && !value.matches("([\\w-]{1,63}\\.)?[\\w-]{1,63}")) {
+            return "must be a name of letters, digits, `_` and `-`, or SCHEMA.NAME";
+        } else if (key.equals(DEAD_LETTERS) && value.isBlank()) {
+            return "must name a topic: bad messages would be lost without one";
+        } else if (key.startsWith("column.") && OWN_COLUMNS.contains(key.substring(7))) {
+            return "is a column that the table has anyway; write `column.OTHER: TYPE from " + key.substring(7) + "`";
+        } else if (key.startsWith("column.") && !COLUMN.matcher(value).matches()) {
+            return "must be TYPE or `TYPE from FIELD`, with text, boolean, integer, bigint, numeric, real, double precision, uuid or jsonb";
+        }
+        return null;
+    }
+
+    /** A task, which writes the partitions that it gets. */
+    public static final class Writer extends SinkTask {
+        private static final long RETRY_MS = 1000;
+
+        private final JsonConverter json = new JsonConverter();
+        private Map<String, String> settings;
+        private String table;
+        private TaskNote note;
+        private Connection connection;
+        private long rejected;
+
+        @Override
+        public void start(Map<String, String> given) {
+            settings = given;
+            table = quoteName(settings.get("table")).replace(".", "\".\"");
+            note = new TaskNote(settings);
+            json.configure(Map.of("schemas.enable", "false", "decimal.format", "numeric"), false);
+            try {
+                put(List.of());
+            } catch (RetriableException noted) {
+                // Connect calls put() again, also without messages.
+            }
+        }
+
+        @Override
+        public void put(Collection<SinkRecord> records) {
+            var refused = new IdentityHashMap<SinkRecord, String>();
+            try {
+                if (connection == null) {
+                    connection = connect();
+                    prepareTable();
+                }
+                insertOrRefuse(new ArrayList<>(records), refused);
+            } catch (SQLException error) {
+                closeConnection();
+                throw retryLater("table " + settings.get("table") + " can't be written: " + describeError(error));
+            }
+
+            sendDeadLetters(records, refused);
+            note.noteSuccess("");
+        }
+
+        private RetriableException retryLater(String cause) {
+            note.noteFailure(cause);
+            context.timeout(RETRY_MS);
+            var retry = new RetriableException(HostValues.maskSecrets(cause));
+            // Connect logs it each second.
+            retry.setStackTrace(new StackTraceElement[0]);
+            return retry;
+        }
+
+        private Connection connect() throws SQLException {
+            var options = new Properties();
+            // A statement's own time limit could end its wait for a standby, and let it count as committed.
+            options.putAll(Map.of("targetServerType", "primary", "connectTimeout", "3", "loginTimeout", "20", "socketTimeout", "30",
+                "options", "-c lock_timeout=10s", "ApplicationName", "connector " + settings.get("name"), "logServerErrorDetail", "false"));
+
+            var url = settings.get("database");
+            var parts = URL.matcher(url);
+            if (parts.matches()) {
+                options.put("user", decode(parts.group(1)));
+                options.put("password", decode(parts.group(2)));
+                // The driver ignores the options that only libpq knows.
+                url = "jdbc:postgresql://" + parts.group(3) + "?" + Objects.toString(parts.group(4), "");
+            }
+            var opened = new org.postgresql.Driver().connect(url, options);
+            if (opened == null) {
+                throw new SQLException("`database` is not a valid URL");
+            }
+            return opened;
+        }
+
+        private void prepareTable() throws SQLException {
+            try (var statement = connection.createStatement()) {
+                // `if not exists` would need the right to create tables, even if it does exist.
+                var found = statement.executeQuery("select to_regclass(" + quoteText(table) + ")");
+                if (found.next() && found.getString(1) == null) {
+                    statement.execute("create table if not exists " + table + " (topic text, kafka_partition integer, kafka_offset bigint,"
+                        + " time timestamptz, key text, value jsonb, primary key (topic, kafka_partition, kafka_offset, time))");
+                }
+            }
+            for (var setting : new TreeMap<>(settings).entrySet()) {
+                if (setting.getKey().startsWith("column.")) {
+                    prepareColumn(setting.getKey().substring(7), setting.getValue());
+                }
+            }
+        }
+
+        /** Adds a column that PostgreSQL computes from the JSON. Its comment is the setting that it was made from. */
+        private void prepareColumn(String name, String definition) throws SQLException {
+            var parts = COLUMN.matcher(definition);
+            parts.matches();
+            var path = new StringJoiner(", ", "array[", "]");
+            Arrays.stream(Objects.toString(parts.group(2), name).split("\\.")).forEach(field -> path.add(quoteText(field)));
+            var expression = "(value " + (parts.group(1).equals("jsonb") ? "#> " : "#>> ") + path + ")::" + parts.group(1);
+
+            try (var statement = connection.createStatement()) {
+                var found = statement.executeQuery("select col_description(attrelid, attnum) from pg_attribute where attrelid = "
+                    + quoteText(table) + "::regclass and attname = " + quoteText(name));
+                if (found.next()) {
+                    if (!definition.equals(found.getString(1))) {
+                        throw new SQLException("its column " + name + " was not made as `" + definition + "`; drop the column, and it is computed again");
+                    }
+                    return;
+                }
+
+                // This rewrites the table, which can take long.
+                connection.setNetworkTimeout(Runnable::run, 0);
+                statement.execute("alter table " + table + " add column " + quoteName(name) + " " + parts.group(1) + " generated always as ("
+                    + expression + ") stored; comment on column " + table + "." + quoteName(name) + " is " + quoteText(definition));
+                connection.setNetworkTimeout(Runnable::run, 30_000);
+            }
+        }
+
+        /** Inserts the records, and halves them until those that PostgreSQL refuses are found. */
+        private void insertOrRefuse(List<SinkRecord> records, Map<SinkRecord, String> refused) throws SQLException {
+            try {
+                if (!records.isEmpty()) {
+                    insert(records);
+                }
+            } catch (SQLException error) {
+                // The classes for invalid data, broken constraints, and values that are too large or too deep.
+                if (!Objects.toString(error.getSQLState(), "").matches("(22|23|54)...")) {
+                    throw error;
+                }
+                if (records.size() == 1) {
+                    refused.put(records.get(0), describeError(error));
+                    return;
+                }
+                insertOrRefuse(records.subList(0, records.size() / 2), refused);
+                insertOrRefuse(records.subList(records.size() / 2, records.size()), refused);
+            }
+        }
+
+        private void insert(List<SinkRecord> records) throws SQLException {
+            // `do nothing` would not wait for a standby, and the first attempt may have ended during that wait.
+            var sql = "insert into " + table + " (topic, kafka_partition, kafka_offset, time, key, value)"
+                + " select topic, number, place, timestamptz 'epoch' + ms * interval '1 millisecond', key, convert_from(value, 'UTF8')::jsonb"
+                + " from unnest(?, ?, ?, ?, ?, ?) as message (topic, number, place, ms, key, value)"
+                + " on conflict (topic, kafka_partition, kafka_offset, time) do update set key = excluded.key";
+            try (var statement = connection.prepareStatement(sql)) {
+                statement.setArray(1, connection.createArrayOf("text", records.stream().map(SinkRecord::originalTopic).toArray(String[]::new)));
+                statement.setArray(2, connection.createArrayOf("int4", records.stream().map(SinkRecord::originalKafkaPartition).toArray(Integer[]::new)));
+                statement.setArray(3, connection.createArrayOf("int8", records.stream().map(SinkRecord::originalKafkaOffset).toArray(Long[]::new)));
+                statement.setArray(4, connection.createArrayOf("int8", records.stream().map(one -> Objects.requireNonNullElse(one.timestamp(), 0L)).toArray(Long[]::new)));
+                statement.setArray(5, connection.createArrayOf("text", records.stream().map(Writer::readKey).toArray(String[]::new)));
+                statement.setArray(6, connection.createArrayOf("bytea", records.stream().map(this::readValue).toArray(byte[][]::new)));
+                statement.executeUpdate();
+            }
+        }
+
+        /** A key that is no text is stored as PostgreSQL prints bytes: \x and hexadecimal digits. */
+        private static String readKey(SinkRecord record) {
+            if (!(record.key() instanceof byte[])) {
+                return Objects.toString(record.key(), null);
+            }
+            var bytes = (byte[]) record.key();
+            try {
+                var text = UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+                if (text.indexOf(0) < 0) {
+                    return text;
+                }
+            } catch (CharacterCodingException binary) {
+                // It gets the other form.
+            }
+            var digits = new StringBuilder("\\x");
+            for (byte one : bytes) {
+                digits.append(String.format("%02x", one));
+            }
+            return digits.toString();
+        }
+
+        /** A value has a structure only if the user has chosen another converter, as transforms need. */
+        private byte[] readValue(SinkRecord record) {
+            var value = record.value();
+            if (value == null || value instanceof byte[]) {
+                return (byte[]) value;
+            }
+            return value instanceof String ? ((String) value).getBytes(UTF_8) : json.fromConnectData(record.topic(), record.valueSchema(), value);
+        }
+
+        /** Returns once the dead-letter topic has all refused records, in their order. */
+        private void sendDeadLetters(Collection<SinkRecord> records, Map<SinkRecord, String> refused) {
+            var topic = settings.get(DEAD_LETTERS);
+            var writes = new ArrayList<Future<Void>>();
+            var last = "";
+            for (var record : records) {
+                if (refused.containsKey(record)) {
+                    var cause = new DataException(refused.get(record));
+                    cause.setStackTrace(new StackTraceElement[0]);
+                    if (context.errantRecordReporter() == null) {
+                        throw cause;
+                    }
+                    writes.add(context.errantRecordReporter().report(record, cause));
+                    last = "offset " + record.originalKafkaOffset() + " of " + record.originalTopic() + "-" + record.originalKafkaPartition() + ": " + cause.getMessage();
+                }
+            }
+
+            try {
+                for (var write : writes) {
+                    write.get();
+                }
+            } catch (ExecutionException | InterruptedException error) {
+                throw retryLater("a bad message can't be written to topic " + topic + ": " + error.getMessage());
+            }
+            if (!writes.isEmpty()) {
+                rejected += writes.size();
+                note.noteRejection("bad messages in topic " + topic + " since the task started: " + rejected + "; the last is " + last);
+                LoggerFactory.getLogger(PostgresSink.class).warn("{} bad messages went to topic {}", writes.size(), topic);
+            }
+        }
+
+        /** Returns the server's message without the data that it quotes, since those who see a state may not read messages. */
+        private static String describeError(SQLException error) {
+            var server = error instanceof PSQLException ? ((PSQLException) error).getServerErrorMessage() : null;
+            var message = server == null ? error.getMessage() : server.getMessage();
+            if (Objects.toString(error.getSQLState(), "").startsWith("22")) {
+                message = message.replaceFirst("(?s):? \".*\"", "");
+            }
+            return message.replaceAll("\\s+", " ");
+        }
+
+        private void closeConnection() {
+            try (var closing = connection) {
+                connection = null;
+            } catch (SQLException error) {
+                LoggerFactory.getLogger(PostgresSink.class).debug("a connection did not close", error);
+            }
+        }
+
+        @Override
+        public void stop() {
+            closeConnection();
+            if (note != null) {
+                note.close();
+            }
+        }
+
+        @Override
+        public String version() {
+            return "1";
+        }
+    }
+
+    private static String decode(String part) {
+        return URLDecoder.decode(Objects.toString(part, "").replace("+", "%2B"), UTF_8);
+    }
+
+    private static String quoteName(String name) {
+        return '"' + name.replace("\"", "\"\"") + '"';
+    }
+
+    private static String quoteText(String text) {
+        return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'";
+    }
+
+    @Override
+    public void start(Map<String, String> given) {
+        settings = given;
+    }
+
+    @Override
+    public List<Map<String, String>> taskConfigs(int count) {
+        var tasks = new ArrayList<Map<String, String>>();
+        for (int number = 0; number < count; number++) {
+            tasks.add(new HashMap<>(settings));
+            tasks.get(number).put(TaskNote.TASK_NUMBER, String.valueOf(number));
+        }
+        return tasks;
+    }
+
+    @Override
+    public Class<? extends Task> taskClass() {
+        return Writer.class;
+    }
+
+    @Override
+    public void stop() {
+    }
+
+    @Override
+    public ConfigDef config() {
+        return SETTINGS;
+    }
+
+    @Override
+    public String version() {
+        return "1";
+    }
+}

@@ -1,0 +1,148 @@
+//! Numbered messages go into a table while workers, a broker and the primary are killed. `kcat`
+//! writes them.
+
+use std::time::Instant;
+
+use crate::support::cli::{Cli, RunningCommand};
+use crate::support::dashboard::wait_for;
+use crate::support::harness::report_progress;
+use crate::support::lab::inventory::Inventory;
+use crate::support::lab::{Lab, address};
+
+use super::{fetch_status, find_primary, psql_command, wait_for_answer, wait_for_connector};
+
+const HOSTS: [&str; 3] = ["pi1", "pi2", "pi3"];
+/// The messages that are written during each event.
+const BATCH: usize = 25_000;
+const SERVICES: &str = "
+services:
+  zookeeper: { servers: [pi1, pi2, pi3] }
+  kafka: { mode: kraft, combined: true, version: 4.4.0, brokers: [pi1, pi2, pi3], heap: 256M }
+  postgresql: { servers: [pi1, pi2, pi3] }
+  connect: { workers: [pi1, pi2, pi3] }
+topics: { numbers: { partitions: 6 } }
+connectors:
+  store: { class: PostgresSink, config: { topics: numbers, table: numbers, column.n: integer, tasks.max: 3 } }
+";
+
+/// A deployed cluster, and how many messages it has got.
+struct Pipeline {
+    cli: Cli,
+    written: usize,
+}
+
+pub fn a_table_gets_each_message_once(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let text = Inventory::new().with_services(SERVICES);
+    let inventory = cli.write_inventory(&text.replace("memory: 1G", "memory: 2G"));
+    cli.deploy(&inventory).assert_success();
+    let mut pipeline = Pipeline { cli, written: 0 };
+
+    for is_leader in [false, true] {
+        pipeline.kill_worker(lab, is_leader);
+    }
+    pipeline.write_during(lab, "a broker is killed", |lab, _| {
+        kill_for_good(lab, "pi2", "kafka-node");
+    });
+    lab.on("pi2", "systemctl start kafka-node");
+    pipeline.kill_primary_during_write(lab);
+    assert_eq!(pipeline.written, 100_000);
+
+    for line in [
+        "restart --only connect --yes",
+        "scale --connect-workers 4 --yes",
+        "scale --connect-workers 2 --yes",
+    ] {
+        pipeline.write_during(lab, line, |_, cli| {
+            cli.run(&Vec::from_iter(line.split(' '))).assert_success();
+        });
+    }
+    pipeline.write_during(lab, "a dead host is replaced", |lab, cli| {
+        lab.run(&["kill", "pi1"]);
+        cli.run(&["replace", "pi1", "--with", "pi5", "--yes"])
+            .assert_success();
+    });
+    pipeline.cli.assert_up_to_date(&inventory);
+}
+
+impl Pipeline {
+    /// Runs an event while messages are written, and waits until the table has each of them once.
+    fn write_during(&mut self, lab: &mut Lab, what: &str, event: impl FnOnce(&mut Lab, &Cli)) {
+        let first = self.written;
+        self.written += BATCH;
+        let script = format!(
+            "for n in $(seq {first} 100 {}); do seq -f '{{\"n\":%.0f}}' $n $((n + 99)); sleep 0.08; done | \
+             kcat -P -E -b 10.77.0.2,10.77.0.3 -t numbers -X enable.idempotence=true \
+               -X message.timeout.ms=0 -X topic.metadata.refresh.interval.ms=3000",
+            self.written - 1
+        );
+        let writer = RunningCommand::start(&mut self.cli.shell(&script));
+        let has_begun = format!("select count(*) > {first} from numbers");
+        wait_for_answer(lab, &self.wait_for_primary(), &has_begun, "t");
+
+        let began = Instant::now();
+        event(lab, &self.cli);
+        writer.wait(300).assert_success();
+        let counts = "select count(*), count(distinct n), max(n) + 1 from numbers";
+        let expected = format!("{0}|{0}|{0}", self.written);
+        wait_for_answer(lab, &self.wait_for_primary(), counts, &expected);
+        let took = began.elapsed();
+        report_progress(&format!("connect: {what}: all rows after {took:.1?}"));
+    }
+
+    fn kill_worker(&mut self, lab: &mut Lab, is_leader: bool) {
+        // Only then does the worker that dies have a task.
+        wait_for_connector(&self.cli, "store", |row| {
+            row["state"] == "running" && row["hosts"].as_array().unwrap().len() == 3
+        });
+        let last_assignment = "grep -ho \"leaderUrl='[^']*'\" /var/log/connect/*.log | tail -n 1";
+        let leader = lab.on("pi1", last_assignment);
+        let mut hosts = HOSTS.into_iter();
+        let host = hosts.find(|host| leader.contains(&address(host)) == is_leader);
+        let host = host.unwrap();
+
+        let role = if is_leader { "leader" } else { "follower" };
+        self.write_during(lab, &format!("the {role} is killed"), |lab, cli| {
+            let began = Instant::now();
+            kill_for_good(lab, host, "connect-worker");
+            wait_for_connector(cli, "store", |row| row["working_tasks"] == 3);
+            let took = began.elapsed();
+            report_progress(&format!(
+                "connect: the {role}'s task has moved after {took:.1?}"
+            ));
+        });
+        lab.on(host, "systemctl start connect-worker");
+    }
+
+    /// A lock holds an insert in the server until that dies.
+    fn kill_primary_during_write(&mut self, lab: &mut Lab) {
+        // This waits for a synchronous standby, since only that can take over.
+        self.cli.run(&["verify"]).assert_success();
+        let primary = self.wait_for_primary();
+        self.write_during(lab, "the primary is killed", |lab, _| {
+            let lock = psql_command("begin; lock table numbers; select pg_sleep(120)");
+            lab.on(&primary, &format!("systemd-run --quiet --collect {lock}"));
+            let waiting = "select count(*) > 0 from pg_stat_activity \
+                           where wait_event_type = 'Lock' and query like 'insert%'";
+            wait_for_answer(lab, &primary, waiting, "t");
+            kill_for_good(lab, &primary, "postgresql-server");
+        });
+        assert_ne!(self.wait_for_primary(), primary);
+        lab.on(&primary, "systemctl start postgresql-server");
+        self.cli.run(&["verify"]).assert_success();
+    }
+
+    fn wait_for_primary(&self) -> String {
+        wait_for("a primary", 120, || {
+            let status = fetch_status(&self.cli);
+            find_primary(&status).ok_or_else(|| status.to_string())
+        })
+    }
+}
+
+/// Kills all processes of a unit, and keeps systemd from starting it again.
+fn kill_for_good(lab: &Lab, host: &str, unit: &str) {
+    let script = format!("systemctl kill -s KILL {unit}; systemctl stop {unit}");
+    lab.on(host, &script);
+}
