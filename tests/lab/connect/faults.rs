@@ -51,13 +51,18 @@ pub fn a_table_gets_each_message_once(lab: &mut Lab) {
 
     for line in [
         "restart --only connect --yes",
-        "scale --connect-workers 4 --yes",
-        "scale --connect-workers 2 --yes",
+        "scale --connect-workers 4 --on pi4 --yes",
     ] {
         pipeline.write_during(lab, line, |_, cli| {
             cli.run(&Vec::from_iter(line.split(' '))).assert_success();
         });
     }
+    pipeline.write_during(lab, "two workers leave", |_, cli| {
+        let text = std::fs::read_to_string(&inventory).unwrap();
+        cli.write_inventory(&text.replace("[pi1, pi2, pi3, pi4]", "[pi1, pi4]"));
+        cli.deploy(&inventory).assert_success();
+    });
+    lab.on("pi2", "! systemctl is-active connect-worker");
     pipeline.write_during(lab, "a dead host is replaced", |lab, cli| {
         lab.run(&["kill", "pi1"]);
         cli.run(&["replace", "pi1", "--with", "pi5", "--yes"])
