@@ -1,4 +1,4 @@
-# Three Cassandra servers: each has all rows, and any board may be switched off. docs/cassandra.md says how to use them.
+# Three Cassandra servers: each has all rows, and any board may be switched off. docs/services/cassandra.md says how to use them.
 cluster: weather
 ssh: { user: pi }
 hosts:

@@ -56,7 +56,7 @@ pub(super) fn locate_load_error(
         .unwrap_or_default()
         .trim_start_matches("error: ");
     Finding::error(ErrorCode::DescriptorKeyInvalid, span, cause)
-        .with_help("docs/catalog.md describes all keys")
+        .with_help("docs/reference/catalog.md describes all keys")
 }
 
 /// Reports references in `service.yaml` to unknown ports, roles, files and such, and malformed or
@@ -294,7 +294,7 @@ fn find_mistake_in_value(
         ),
         "ServiceDescriptor.uses" if check.catalog.reference_spec(text).is_none() => (
             "is not a reference of any service",
-            "write `<service>.<name>`; docs/apps.md lists the references",
+            "write `<service>.<name>`; docs/guides/apps.md lists the references",
         ),
         "ProcessSpec.capabilities" if !text.starts_with("CAP_") => (
             "is not a Linux capability",

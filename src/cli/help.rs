@@ -147,7 +147,7 @@ fn format_options(options: impl Iterator<Item = Arg>) -> String {
 
 /// Adds the examples and the global options to the help of a command and its subcommands.
 /// `parent` is empty for top-level commands.
-fn add_command_help(command: Command, parent: &str, global_options: &str) -> Command {
+pub(crate) fn add_command_help(command: Command, parent: &str, global_options: &str) -> Command {
     let path = format!("{parent}{}", command.get_name());
     let command = command
         .mut_subcommands(|inner| add_command_help(inner, &format!("{path} "), global_options));
@@ -195,8 +195,8 @@ const REFERENCE_HEAD: &str = "\
 
 Name the inventory with `-i FILE`. Otherwise sdtd uses `$SDTD_INVENTORY`, `./inventory.yaml`, or the
 one that was deployed last. `sdtd COMMAND --help` explains every option.
-[Operating a cluster](../operations.md) and [Using the cluster](../using-the-cluster.md) show how to
-do each task. Scripts can rely on the [exit codes](exit-codes.md).
+[The guides](../README.md#guides) show how to do each task.
+Scripts can rely on the [exit codes](exit-codes.md).
 ";
 
 /// Returns the reference of all commands as Markdown: their groups, summaries and examples.

@@ -27,7 +27,9 @@ use self::commands::look::{dashboard, diagram, logs, serve_dashboard, status, to
 use self::commands::protect::{backup, restore, secret, security, users};
 use self::commands::setup::{check, deploy, destroy, init, plan};
 use self::commands::testing::{bench, drill, verify};
-use self::commands::tools::{bundle, completions, lock_requirements, reference, schema, service};
+use self::commands::tools::{
+    bundle, completions, lock_requirements, manual, reference, schema, service,
+};
 use self::error::{CommandError, CommandResult};
 
 /// Turns a handful of Linux hosts into a correct, highly available data cluster, over SSH.
@@ -201,6 +203,12 @@ enum Command {
         ])]
         which: String,
     },
+    /// Write the man pages.
+    #[command(hide = true)]
+    Manual {
+        /// The folder that gets them.
+        folder: std::path::PathBuf,
+    },
 }
 
 /// Runs sdtd with the arguments of this process, and returns its exit code.
@@ -307,6 +315,7 @@ async fn run_command(cli: &Cli) -> CommandResult {
         Command::Completions { shell } => {
             completions::run_completions_command(Cli::command(), *shell)?
         }
+        Command::Manual { folder } => manual::run_manual_command(Cli::command(), folder)?,
         Command::Schema => schema::run_schema_command(global)?,
         Command::Reference { which } => {
             reference::run_reference_command(global, &Cli::command(), which)?

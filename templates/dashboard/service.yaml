@@ -1,7 +1,7 @@
 title: sdtd dashboard
 description: sdtd's own status page and alerts, served from the hosts
 # The version of sdtd itself. A test keeps both the same.
-versions: { "0.1.0": {} }
+versions: { "1.0.0": {} }
 user: sdtd-dashboard
 folder_name: sdtd-dashboard
 package:

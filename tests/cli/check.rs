@@ -40,7 +40,7 @@ fn check_apply_starts_no_run_if_there_is_nothing_to_fix() {
                      services: { zookeeper: { servers: 1 } }\n";
     std::fs::write(home.path().join("inventory.yaml"), inventory).unwrap();
 
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sdtd"));
+    let mut command = Command::new(crate::support::cli::sdtd_path());
     command
         .args(["check", "--apply"])
         .current_dir(home.path())

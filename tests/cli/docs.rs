@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use sdtd_catalog::Catalog;
+
 use crate::support::golden::{list_files, list_files_recursively};
+use crate::support::pages::blocks;
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -17,7 +20,7 @@ fn read(path: &str) -> String {
 /// Returns the paths of all Markdown documents, relative to the repository.
 fn list_documents() -> Vec<String> {
     let mut paths = list_files(repository(), "md");
-    for folder in ["bench", "docs", "examples", "lab"] {
+    for folder in ["bench", "docs", "examples", "inventories", "lab"] {
         paths.extend(list_files_recursively(&repository().join(folder)));
     }
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
@@ -30,7 +33,7 @@ fn list_documents() -> Vec<String> {
 /// Runs the program in the repository, with an empty home of its own.
 fn sdtd(words: &[&str]) -> Output {
     let home = tempfile::tempdir().unwrap();
-    Command::new(env!("CARGO_BIN_EXE_sdtd"))
+    Command::new(crate::support::cli::sdtd_path())
         .args(words)
         .current_dir(repository())
         .env("SDTD_HOME", home.path())
@@ -61,10 +64,10 @@ fn assert_generated(path: &str, words: &[&str]) {
 
 #[test]
 fn references_match_what_the_program_prints() {
-    assert_generated("docs/inventory.md", &["reference", "inventory"]);
-    assert_generated("docs/catalog.md", &["reference", "catalog"]);
+    assert_generated("docs/reference/inventory.md", &["reference", "inventory"]);
+    assert_generated("docs/reference/catalog.md", &["reference", "catalog"]);
     assert_generated("docs/reference/templates.md", &["reference", "templates"]);
-    assert_generated("docs/drills.md", &["reference", "drills"]);
+    assert_generated("docs/reference/drills.md", &["reference", "drills"]);
     assert_generated("docs/reference/errors.md", &["reference", "errors"]);
     assert_generated("docs/reference/commands.md", &["reference", "commands"]);
     assert_generated("docs/reference/exit-codes.md", &["reference", "exit-codes"]);
@@ -125,7 +128,7 @@ fn commands_of_the_documents_exist() {
         };
         let commands = lines
             .iter()
-            .filter(|l| l.starts_with("sdtd ") || l.starts_with("target/release/sdtd "));
+            .filter(|line| line.starts_with("sdtd ") && *line != "sdtd --version");
         for line in commands {
             let mut words = command_words(line);
             if words.first() == Some(&"completions") {
@@ -173,18 +176,105 @@ fn ci_runs_the_test_command_of_the_readme() {
     assert_eq!(called, ["./test", "./test --lab"], ".ci/run");
 }
 
+/// Returns the anchor of each heading, as GitHub and mdBook make it.
+fn list_anchors(text: &str) -> Vec<String> {
+    let outside_code = text.split("```").step_by(2).flat_map(str::lines);
+    let headings = outside_code.filter_map(|line| line.strip_prefix('#'));
+    let anchors = headings.map(|heading| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase();
+        let title = title.replace(' ', "-");
+        title.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
+    });
+    anchors.collect()
+}
+
 #[test]
 fn no_link_in_the_documents_is_broken() {
-    let folder = |path: &str| repository().join(path).parent().unwrap().to_owned();
+    let mut broken = Vec::new();
     for document in &list_documents() {
-        for target in read(document).split("](").skip(1) {
-            let target = target.split(')').next().unwrap();
-            let target = target.split('#').next().unwrap();
-            if target.is_empty() || target.contains("://") {
-                continue;
+        for rest in read(document).split("](").skip(1) {
+            let link = rest.split(')').next().unwrap();
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let mut path = repository().join(document);
+            if !file.is_empty() {
+                path.set_file_name(file);
             }
-            let path = folder(document).join(target);
-            assert!(path.exists(), "{document}: there is no {target}");
+
+            let has_anchor = |text: String| list_anchors(&text).iter().any(|one| one == anchor);
+            let is_found = match anchor {
+                "" => path.exists(),
+                _ => std::fs::read_to_string(&path).is_ok_and(has_anchor),
+            };
+            if !is_found && !link.contains("://") {
+                broken.push(format!("{document}: {link}"));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// Tests run the commands of the English pages.
+#[test]
+fn the_french_pages_have_the_commands_and_outputs_of_the_english_ones() {
+    let read_blocks = |path| {
+        let all = blocks(&read(path)).into_iter();
+        Vec::from_iter(all.map(|block| (block.commands, block.shown)))
+    };
+    for (french, english) in [
+        ("docs/fr/installation.md", "docs/getting-started/install.md"),
+        (
+            "docs/fr/une-machine.md",
+            "docs/getting-started/one-machine.md",
+        ),
+        (
+            "docs/fr/raspberry-pi.md",
+            "docs/getting-started/raspberry-pi.md",
+        ),
+        ("docs/fr/tp.md", "examples/tp3/README.md"),
+    ] {
+        assert_eq!(read_blocks(french), read_blocks(english), "{french}");
+    }
+}
+
+#[test]
+fn each_service_has_a_page_in_the_same_form_whose_inventory_plans() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("dags")).unwrap();
+    std::fs::write(folder.path().join("dags/empty.py"), "").unwrap();
+    let path = folder.path().join("inventory.yaml");
+
+    for (name, service) in Catalog::load(&[]).unwrap().iter() {
+        if service.descriptor.roles.is_empty() {
+            continue;
+        }
+        let page = read(&format!("docs/services/{name}.md"));
+        let form = ["Deploy", "Use it", "Settings", "If a host dies", "Limits"];
+        let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
+        assert_eq!(Vec::from_iter(headings), form, "{name}");
+
+        let block = page.split("```yaml").nth(1).unwrap();
+        let (_, block) = block.split_once('\n').unwrap();
+        let mut inventory = block.split("```").next().unwrap().to_owned();
+        if !inventory.contains("hosts:") {
+            inventory += "cluster: c\nhosts:\n";
+            for host in ["pi1", "pi2", "pi3"] {
+                inventory += &format!("  {host}: {{ address: {host}.local, memory: 4G }}\n");
+            }
+        }
+        std::fs::write(&path, inventory).unwrap();
+        let plan = sdtd_stdout(&["plan", "--offline", path.to_str().unwrap()]);
+        assert!(plan.contains(&format!("start {name}.")), "{plan}");
+    }
+}
+
+#[test]
+fn the_nightly_workflow_selects_every_long_test() {
+    let workflow = read(".github/workflows/nightly.yml");
+    let words = workflow.split([' ', '"', '\n']);
+    let filters = Vec::from_iter(words.filter(|word| word.contains("::")));
+    for line in read("tests/levels.txt").lines() {
+        if let ["lab" | "full", _, name] = Vec::from_iter(line.split_whitespace())[..] {
+            assert!(filters.iter().any(|one| name.starts_with(one)), "{name}");
         }
     }
 }

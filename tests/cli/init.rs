@@ -3,7 +3,7 @@
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use crate::support::cli::{CommandOutput, run_with_timeout, sdtd_in};
+use crate::support::cli::{Cli, CommandOutput, run_with_timeout, sdtd_in};
 use crate::support::golden::{assert_no_diffs, diff_with_golden, project_path};
 use crate::support::pty::in_terminal;
 
@@ -242,4 +242,47 @@ fn on_a_terminal_an_invalid_answer_repeats_the_question() {
     run_with_answers(workspace.0.path(), &["init"], &["y", "", "4", "", "", ""]).assert_success();
     let text = workspace.read_inventory().unwrap();
     assert!(text.contains("n4: { connection: local"), "{text}");
+}
+
+#[test]
+fn each_example_is_written_as_the_repository_has_it() {
+    let cli = Cli::new();
+    for entry in std::fs::read_dir(project_path("examples")).unwrap() {
+        let source = entry.unwrap().path();
+        if !source.is_dir() {
+            continue;
+        }
+        let name = source.file_name().unwrap().to_str().unwrap();
+        cli.run(&["init", "--example", name]).assert_success();
+
+        // Others are what a build or a deploy in that folder has left.
+        let mut git = std::process::Command::new("git");
+        let tracked = run_with_timeout(git.arg("ls-files").current_dir(&source), 60);
+        let tracked = tracked.assert_success().stdout;
+        for file in tracked.lines().filter(|file| !file.ends_with(".png")) {
+            let written = std::fs::read(cli.path(name).join(file)).ok();
+            let expected = std::fs::read(source.join(file)).ok();
+            assert!(
+                written == expected,
+                "examples/contents.in lacks {name}/{file}"
+            );
+        }
+        cli.run(&["plan", "--offline", &format!("{name}/inventory.yaml")])
+            .assert_success();
+    }
+}
+
+#[test]
+fn an_example_overwrites_nothing() {
+    let cli = Cli::new();
+    cli.run(&["init", "--example", "local"]).assert_success();
+    let edited = cli.write("local/inventory.yaml", "mine");
+    cli.run(&["init", "--example", "local"])
+        .assert_code(6)
+        .assert_contains(&["`local` exists already"]);
+    assert_eq!(std::fs::read_to_string(edited).unwrap(), "mine");
+
+    cli.run(&["init", "--example", "wether"])
+        .assert_code(2)
+        .assert_contains(&["weather"]);
 }

@@ -9,7 +9,7 @@ fn the_service_of_the_guide_yields_a_plan() {
     let folder = tempfile::tempdir().unwrap();
     write_service_guide_files(folder.path());
 
-    let mut sdtd = Command::new(env!("CARGO_BIN_EXE_sdtd"));
+    let mut sdtd = Command::new(crate::support::cli::sdtd_path());
     let arguments = [
         "plan",
         "-v",

@@ -8,7 +8,7 @@ services: { zookeeper: { servers: 1 } }
 ";
 
 fn sdtd(home: &std::path::Path, arguments: &[&str]) -> CommandOutput {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sdtd"));
+    let mut command = std::process::Command::new(crate::support::cli::sdtd_path());
     command
         .args(arguments)
         .current_dir(home)

@@ -500,14 +500,9 @@ pub fn the_console_manages_a_topic_and_a_group(lab: &mut Lab) {
         let browser = &mut cluster.browser;
         browser.visit("topic?name=notes");
         browser.click("[value=delete]");
-        browser.wait_for_text("#action", "sdtd topics delete notes", 30);
-        wait_for("the question for the name", 60, || {
-            let script = "document.querySelector('input[name=answer]').value = 'notes'";
-            let is_typed = browser.evaluate(script) == "notes";
-            is_typed.then_some(()).ok_or(browser.text_of("#action"))
-        });
+        browser.wait_for_text("#action", "Carry out this plan?", 60);
         assert!(has_topic(&cluster.cli));
-        browser.click("label:has([name=answer]) ~ button");
+        browser.click("[value=yes]");
         browser.wait_for_text("#verdict", "done", 60);
         assert!(!has_topic(&cluster.cli));
     });

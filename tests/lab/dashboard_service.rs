@@ -8,13 +8,10 @@ use crate::support::dashboard::{HostedDashboard, WebhookReceiver};
 use crate::support::dashboard::{PASSWORD, PASSWORD_HEADER, send_request, wait_for};
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::Inventory;
-use crate::support::lab::{HOSTS, Lab, address};
+use crate::support::lab::{HOSTS, Lab, OPERATOR_ADDRESS, address};
 use crate::support::load::slack;
 
 use super::dashboard::wait_until_page_is_healthy;
-
-/// The address of this machine in the lab's network.
-const OPERATOR_ADDRESS: &str = "10.77.0.254";
 
 /// The page shows the whole cluster without SSH and survives the loss of the host that serves it.
 /// Each alert is sent once.

@@ -4,19 +4,16 @@ use std::path::Path;
 
 use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::golden::project_path;
-use crate::support::lab::inventory::Inventory;
+use crate::support::lab::inventory::adapt_to_lab;
 use crate::support::lab::{HOSTS, Lab, address};
 use crate::support::pages::{Block, blocks};
 
 /// Grows the minimal cluster to a production size, and destroys it.
-pub fn the_minimal_and_steady_examples_work(lab: &mut Lab) {
+pub fn the_minimal_example_grows_and_survives_a_drill(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let minimal = read(&project_path("inventories/minimal.yaml"));
-    let services = &minimal[minimal.find("services:").unwrap()..];
-    std::fs::create_dir(cli.path("inventories")).unwrap();
-    let inventory_name = "inventories/minimal.yaml";
-    let path = cli.write(inventory_name, &Inventory::new().with_services(services));
+    let minimal = read(&project_path("examples/minimal/inventory.yaml"));
+    let path = cli.write_inventory(&adapt_to_lab(&minimal));
 
     for block in read_blocks("minimal") {
         if block.commands.starts_with("sdtd") {
@@ -24,13 +21,6 @@ pub fn the_minimal_and_steady_examples_work(lab: &mut Lab) {
         } else {
             run_on_named_host(lab, block.commands.trim());
         }
-    }
-
-    for block in read_blocks("steady") {
-        if block.commands.contains("drill") {
-            cli.write(inventory_name, &format!("drills: allowed\n{}", read(&path)));
-        }
-        run_commands(&cli, &block.commands);
     }
 
     let grown = read(&path);

@@ -23,6 +23,7 @@ mod firewall;
 mod floating_address;
 mod foreign_files;
 mod full_disk;
+mod getting_started;
 mod hadoop;
 mod host_faults;
 mod host_off;
@@ -123,7 +124,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     scale::a_cluster_grows_and_shrinks_under_load,
     scale::zookeeper_shrinks_to_one_server_under_load,
     readme::deploy_status_and_scale_work_as_shown,
-    examples::the_minimal_and_steady_examples_work,
+    examples::the_minimal_example_grows_and_survives_a_drill,
     upgrade::zookeeper_and_kafka_are_upgraded_under_load,
     migrate::dead_cards_are_replaced_during_a_migration,
     migrate::kafka_moves_to_kraft_and_back_under_load,
@@ -175,6 +176,8 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     connect::debezium::the_changes_of_a_table_reach_a_topic,
     small_stacks::kafka_spark_and_postgresql_share_a_host_and_postgresql_grows,
     small_stacks::flink_and_grafana_need_no_other_service,
+    getting_started::the_page_for_boards_prints_what_it_shows,
+    getting_started::a_bare_host_installs_the_release_and_operates_a_cluster,
     apps::routes::routes_behave_like_a_reverse_proxy,
     apps::clients::databases_and_kafka_streams_work_with_security,
     jobs::flink::a_job_writes_to_postgresql_with_its_own_jars,

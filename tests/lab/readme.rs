@@ -2,7 +2,8 @@
 
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::golden::project_path;
-use crate::support::lab::{HOSTS, Lab, address, ssh_config};
+use crate::support::lab::inventory::adapt_to_lab;
+use crate::support::lab::{HOSTS, Lab};
 use crate::support::pages::blocks;
 
 pub fn deploy_status_and_scale_work_as_shown(lab: &mut Lab) {
@@ -10,15 +11,9 @@ pub fn deploy_status_and_scale_work_as_shown(lab: &mut Lab) {
     let cli = Cli::new();
     let readme = std::fs::read_to_string(project_path("README.md")).unwrap();
 
-    // Only the way to the hosts is the lab's own.
     let (_, inventory) = readme.split_once("```yaml\n").unwrap();
     let (inventory, after_inventory) = inventory.split_once("```").unwrap();
-    let ssh = format!("ssh: {{ config: {}, ", ssh_config().display());
-    let mut inventory = inventory.replace("ssh: { ", &ssh);
-    for host in HOSTS {
-        inventory = inventory.replace(&format!("{host}.local"), &address(host));
-    }
-    let inventory = cli.write_inventory(&inventory);
+    let inventory = cli.write_inventory(&adapt_to_lab(inventory));
 
     // A person answers the question that `--yes` answers here.
     let commands = &blocks(after_inventory)[0].commands;

@@ -17,7 +17,7 @@ pub fn kafka_spark_and_postgresql_share_a_host_and_postgresql_grows(lab: &mut La
     let cli = Cli::new();
     cli.write("copy.py", include_str!("jobs/copy.py"));
     let services = format!(
-        "{KAFKA}  spark: {{ masters: [pi1], workers: [pi1], python: true }}\n  \
+        "{KAFKA}  spark: {{ masters: [pi1], workers: [pi1], python: true, heap: 1536M }}\n  \
          postgresql: {{ servers: [pi1] }}\n{TOPICS}\
          jobs:\n  copy: {{ file: copy.py, args: ['${{kafka.bootstrap}}'] }}\n"
     );

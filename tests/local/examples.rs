@@ -1,6 +1,6 @@
-//! Runs the walk-throughs of `examples/` exactly as written, and checks their output.
+//! Runs the walk-throughs of `examples/` and of "Getting started" as written, and checks their output.
 
-use crate::support::cli::{Cli, path_str};
+use crate::support::cli::Cli;
 use crate::support::golden::project_path;
 
 use crate::support::pages::walk_through;
@@ -9,20 +9,26 @@ use super::{DestroyOnDrop, address};
 
 pub fn the_tp3_example_prints_what_its_page_shows() {
     let cli = Cli::new();
-    let read_example = |name: &str| {
-        let text = std::fs::read_to_string(project_path("examples/tp3").join(name)).unwrap();
-        text.replace("127.0.0.1", &address(9, 0))
-            .replace("localhost", &address(9, 0))
-    };
-    let inventory = cli.write_inventory(&read_example("inventory.yaml"));
-    let page = read_example("README.md")
-        .replace("examples/tp3/inventory.yaml", path_str(&inventory))
-        .replace(
-            "examples/tp3/velib",
-            path_str(&project_path("examples/tp3/velib")),
-        );
-    let _cleanup = DestroyOnDrop(&cli, inventory);
+    let page = std::fs::read_to_string(project_path("examples/tp3/README.md")).unwrap();
+    // Another address than usual, since a person's own cluster may be running.
+    let own = address(9, 0);
+    let edit = format!("cd tp3\nsed -i 's/127.0.0.1/{own}/' inventory.yaml\n");
+    let page = page.replace("localhost", &own).replace("cd tp3\n", &edit);
+    let _cleanup = DestroyOnDrop(&cli, cli.path("tp3/inventory.yaml"));
     walk_through(&cli, &page, 500);
+}
+
+pub fn the_page_for_one_machine_prints_what_it_shows() {
+    let cli = Cli::new();
+    let page = project_path("docs/getting-started/one-machine.md");
+    let mut edit = "cd local\nsdtd() { command sdtd \"$@\" --yes; }\n".to_owned();
+    for host in 1..=5 {
+        let own = address(230 + host, 0);
+        edit += &format!("sed -i 's/n{host}: {{/& address: {own},/' inventory.yaml\n");
+    }
+    let page = std::fs::read_to_string(page).unwrap();
+    let _cleanup = DestroyOnDrop(&cli, cli.path("local/inventory.yaml"));
+    walk_through(&cli, &page.replace("cd local\n", &edit), 900);
 }
 
 pub fn the_jobs_of_the_streams_example_produce_their_results() {
@@ -52,9 +58,5 @@ pub fn the_jobs_of_the_streams_example_produce_their_results() {
         );
     }
     let _cleanup = DestroyOnDrop(&cli, cli.write_inventory(&inventory));
-    walk_through(
-        &cli,
-        &page.replace("examples/streams", path_str(&cli.path(""))),
-        1800,
-    );
+    walk_through(&cli, &page, 1800);
 }

@@ -102,12 +102,11 @@ pub fn produce_consume_and_groups_agree_with_other_clients() {
         .assert_success();
     let shell = ClusterShell::new(&cli, &path);
 
-    let guide = std::fs::read_to_string(crate::support::golden::project_path(
-        "docs/using-the-cluster.md",
-    ))
-    .unwrap();
-    for block in crate::support::pages::blocks(guide.split("## Measure").next().unwrap()) {
-        shell.output(&block.commands);
+    for name in ["messages", "consumer-groups"] {
+        let path = crate::support::golden::project_path(&format!("docs/guides/{name}.md"));
+        for block in crate::support::pages::blocks(&std::fs::read_to_string(path).unwrap()) {
+            shell.output(&block.commands);
+        }
     }
 
     share_groups_with_other_clients(&shell);

@@ -44,6 +44,7 @@ pub const TESTS: &[(&str, fn())] = named_tests![
     dynamic_config::brokers_take_settings_without_a_restart,
     dynamic_config::brokers_of_other_versions_take_settings_without_a_restart,
     examples::the_tp3_example_prints_what_its_page_shows,
+    examples::the_page_for_one_machine_prints_what_it_shows,
     examples::the_jobs_of_the_streams_example_produce_their_results,
     external_clients::a_broker_is_reached_through_a_forwarded_port,
     foreign_files::other_peoples_files_survive_killed_runs,

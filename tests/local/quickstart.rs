@@ -1,22 +1,22 @@
 //! `./quickstart` and the commands that it prints, which are those of the README.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
 use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
 use crate::support::dashboard::{send_request, wait_for};
-use crate::support::golden::project_path;
+use crate::support::golden::{assert_keeps_promises, project_path};
 use crate::support::pages::blocks;
 
 use super::{DestroyOnDrop, address};
 
 /// Stands in for the build, which has been done: it provides the binary under test.
-const CARGO: &str = concat!(
-    "#!/bin/sh\nmkdir -p target/quickstart\nln -sf '",
-    env!("CARGO_BIN_EXE_sdtd"),
-    "' target/quickstart/sdtd\n"
-);
+fn stand_in_for_cargo() -> String {
+    let program = crate::support::cli::sdtd_path();
+    format!("#!/bin/sh\nmkdir -p target/quickstart\nln -sf '{program}' target/quickstart/sdtd\n")
+}
 
 pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
     let checkout = Checkout::new();
@@ -40,6 +40,8 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
     assert!(output.contains("1 passed, 0 failed"), "no drill:\n{output}");
     assert_eq!(count_brokers(), 5);
 
+    assert_json_is_compatible(&checkout, set_path);
+
     // The messages were written before the scaling and the drill. The newest broker leads to them.
     let messages = kcat(5, &["-C", "-t", "clicks", "-o", "beginning", "-e", "-q"]);
     assert_eq!(messages.lines().count(), 1000);
@@ -62,6 +64,55 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
     assert_eq!(checkout.run("git status --porcelain").stdout, "");
 }
 
+/// `--json` must still have the fields of version 1.0, with their types.
+fn assert_json_is_compatible(checkout: &Checkout, set_path: &str) {
+    let mut fields = BTreeSet::new();
+    for (command, arguments) in [
+        ("check", ""),
+        ("consume", "clicks --count 1 --group reader"),
+        ("deploy", "--yes"),
+        ("groups describe", "reader"),
+        ("groups list", ""),
+        ("history", ""),
+        ("plan", ""),
+        ("status", ""),
+        ("topics describe", "clicks"),
+        ("topics list", ""),
+    ] {
+        let output = checkout.run(&format!("{set_path}\nsdtd {command} {arguments} --json"));
+        for document in serde_json::Deserializer::from_str(&output.stdout).into_iter() {
+            let document: serde_json::Value = document.unwrap();
+            let event = document["event"].as_str().unwrap_or_default();
+            add_fields(&mut fields, &format!("{command}: {event}"), &document);
+        }
+    }
+    assert_keeps_promises("json.txt", &fields);
+}
+
+/// Adds a line such as `status: .instances[].healthy boolean` for each plain value.
+fn add_fields(fields: &mut BTreeSet<String>, path: &str, value: &serde_json::Value) {
+    use serde_json::Value;
+    let kind = match value {
+        Value::Null => return,
+        Value::Bool(_) => "boolean",
+        Value::Number(_) => "number",
+        Value::String(_) => "string",
+        Value::Array(items) => {
+            let path = format!("{path}[]");
+            return items
+                .iter()
+                .for_each(|item| add_fields(fields, &path, item));
+        }
+        Value::Object(entries) => {
+            for (key, value) in entries {
+                add_fields(fields, &format!("{path}.{key}"), value);
+            }
+            return;
+        }
+    };
+    fields.insert(format!("{path} {kind}"));
+}
+
 /// The files of the repository that the quick start uses, in a repository of their own.
 struct Checkout {
     cli: Cli,
@@ -70,22 +121,22 @@ struct Checkout {
 impl Checkout {
     fn new() -> Self {
         let cli = Cli::new();
-        for folder in ["bin", "inventories", "scripts"] {
+        for folder in ["bin", "examples", "examples/local", "scripts"] {
             std::fs::create_dir(cli.path(folder)).unwrap();
         }
         for file in [".gitignore", "quickstart", "scripts/need.sh"] {
             std::fs::copy(project_path(file), cli.path(file)).unwrap();
         }
-        let cargo = cli.write("bin/cargo", CARGO);
+        let cargo = cli.write("bin/cargo", &stand_in_for_cargo());
         std::fs::set_permissions(cargo, std::fs::Permissions::from_mode(0o755)).unwrap();
 
         // Other addresses than usual, since a person's own quick start may be running.
-        let mut inventory = read(&project_path("inventories/local.yaml"));
+        let mut inventory = read(&project_path("examples/local/inventory.yaml"));
         for host in 1..=5 {
             let with_address = format!("{{ address: {}, connection", host_address(host));
             inventory = inventory.replacen("{ connection", &with_address, 1);
         }
-        cli.write("inventories/local.yaml", &inventory);
+        cli.write("examples/local/inventory.yaml", &inventory);
 
         // For a person, the folders of SDTD_HOME are not in the clone.
         let checkout = Self { cli };

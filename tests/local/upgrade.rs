@@ -31,7 +31,7 @@ fn deploy_and_take_over<'a>(cli: &'a Cli, services: &str) -> DestroyOnDrop<'a> {
     let path = write_inventory(cli, services);
     let cleanup = DestroyOnDrop(cli, path.clone());
     let program = std::env::var_os("SDTD_EARLIER");
-    let mut deploy = Command::new(program.unwrap_or(env!("CARGO_BIN_EXE_sdtd").into()));
+    let mut deploy = Command::new(program.unwrap_or(crate::support::cli::sdtd_path().into()));
     deploy
         .args(["deploy", path_str(&path), "--yes"])
         .env("SDTD_HOME", cli.path(""))

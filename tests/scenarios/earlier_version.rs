@@ -8,8 +8,8 @@ use sdtd_plan::hosts::paths::HostPaths;
 use sdtd_plan::hosts::role_moves::interrupted_moves;
 use sdtd_plan_model::service_change::ServiceChange;
 
-use crate::support::simulator::Simulator;
 use crate::support::simulator::records::read;
+use crate::support::simulator::{Simulator, with_paused_time};
 
 #[test]
 fn replica_moves_begun_by_an_earlier_version_are_recognized() {
@@ -37,4 +37,38 @@ fn replica_moves_begun_by_an_earlier_version_are_recognized() {
         .all(|change| matches!(change.change, ServiceChange::Replicas(_)));
     assert!(are_replica_changes, "{changes:?}");
     assert_eq!(changes.len(), 3, "{changes:?}");
+}
+
+#[test]
+fn a_hosted_dashboard_of_another_version_gets_that_of_this_program() {
+    let entry = |version: &str| format!("\"dashboard\": \"{version}\"");
+    let own = entry(env!("CARGO_PKG_VERSION"));
+    let patch = env!("CARGO_PKG_VERSION")
+        .rsplit_once('.')
+        .unwrap()
+        .0
+        .to_owned()
+        + ".99";
+    for other in ["0.1.0", &patch] {
+        with_paused_time(async {
+            let mut simulator = Simulator::new();
+            simulator.inventory =
+                "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { dashboard: {} }".into();
+            simulator.deploy().await.unwrap();
+            simulator.edit_host("a", |host| {
+                let record = host.files.get_mut("/var/lib/sdtd/c/record.json").unwrap();
+                assert!(record.text.contains(&own), "{}", record.text);
+                record.text = record.text.replace(&own, &entry(other));
+            });
+
+            simulator.deploy().await.unwrap();
+            simulator.edit_host("a", |host| {
+                assert!(
+                    host.files["/var/lib/sdtd/c/record.json"]
+                        .text
+                        .contains(&own)
+                );
+            });
+        });
+    }
 }

@@ -239,9 +239,14 @@ pub fn run_with_timeout(command: &mut Command, seconds: u64) -> CommandOutput {
     RunningCommand::start(command).wait(seconds)
 }
 
+/// Returns the program under test: that of this build, or the file `sdtd` that `$SDTD_BINARY` names.
+pub fn sdtd_path() -> String {
+    std::env::var("SDTD_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_sdtd").to_owned())
+}
+
 /// Returns an sdtd command that will run in `folder`, and keep its state in `home`.
 pub fn sdtd_in(folder: &Path, home: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sdtd"));
+    let mut command = Command::new(sdtd_path());
     command
         .args(arguments)
         .current_dir(folder)
@@ -299,7 +304,8 @@ impl Cli {
 
     /// Returns a shell script that has sdtd on its `PATH`, and has not been started.
     pub fn shell(&self, script: &str) -> Command {
-        let bin = Path::new(env!("CARGO_BIN_EXE_sdtd")).parent().unwrap();
+        let program = sdtd_path();
+        let bin = Path::new(&program).parent().unwrap();
         let path = std::env::var("PATH").unwrap();
         let mut shell = Command::new("sh");
         shell

@@ -8,7 +8,12 @@ use std::path::{Path, PathBuf};
 /// Serves the files of a folder until the test's process ends, and returns the address, such as
 /// `http://127.0.0.1:4711`. Only the last part of a path counts.
 pub fn serve_files(folder: PathBuf) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    serve_files_at("127.0.0.1", folder)
+}
+
+/// The same at another address of this machine.
+pub fn serve_files_at(ip: &str, folder: PathBuf) -> String {
+    let listener = TcpListener::bind((ip, 0)).unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {

@@ -73,3 +73,18 @@ pub fn list_files_recursively(folder: &Path) -> Vec<PathBuf> {
     found.sort();
     found
 }
+
+/// Fails unless `present` has each line of a file in `tests/fixtures/compatibility/1.0/`.
+///
+/// `UPDATE_GOLDEN` does not write such a file. To promise more, take lines from the list that this
+/// leaves in `target/tmp/`.
+#[track_caller]
+pub fn assert_keeps_promises(name: &str, present: &std::collections::BTreeSet<String>) {
+    let list = String::from_iter(present.iter().map(|line| format!("{line}\n")));
+    std::fs::write(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name), list).unwrap();
+
+    let path = project_path("tests/fixtures/compatibility/1.0").join(name);
+    let promised = std::fs::read_to_string(path).unwrap();
+    let broken = Vec::from_iter(promised.lines().filter(|line| !present.contains(*line)));
+    assert!(broken.is_empty(), "version 1.0 promises {broken:#?}");
+}

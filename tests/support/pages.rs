@@ -70,7 +70,7 @@ fn find_missing_line<'a>(output: &str, shown: &'a [String]) -> Option<&'a str> {
 /// shows.
 pub fn walk_through(cli: &Cli, page: &str, seconds: u64) {
     let blocks = blocks(page);
-    assert!(blocks.len() > 5, "{} blocks", blocks.len());
+    assert!(!blocks.is_empty(), "no commands in: {page}");
 
     const MARK: &str = "=== next block ===";
     let commands: Vec<&str> = blocks.iter().map(|b| b.commands.as_str()).collect();

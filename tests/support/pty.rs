@@ -27,7 +27,7 @@ pub fn answer_after(
     let quoted = arguments.iter().map(|argument| format!("'{argument}'"));
     let line = format!(
         "{} {}",
-        env!("CARGO_BIN_EXE_sdtd"),
+        crate::support::cli::sdtd_path(),
         quoted.collect::<Vec<_>>().join(" ")
     );
     let mut command = Command::new("script");

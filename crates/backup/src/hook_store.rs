@@ -1,4 +1,4 @@
-//! A store whose hook dumps, restores and counts its data. `docs/backup.md` has the protocol.
+//! A store whose hook dumps, restores and counts its data. `docs/extend/backups.md` has the protocol.
 
 use std::cmp::Reverse;
 

@@ -1,5 +1,5 @@
 //! Backups of the data that services store, their rehearsal and their restore. See
-//! `docs/backup.md`.
+//! `docs/guides/backup.md`.
 //!
 //! 1. A store is a service with a backup hook, or one with topics. Its dump is logical, so it fits
 //!    other hosts too.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSpec {
-    /// The hook. Its argument is an action such as `dump`; `docs/backup.md` has the protocol.
+    /// The hook. Its argument is an action such as `dump`; `docs/extend/backups.md` has the protocol.
     /// It runs on a healthy instance of the service's last role, and on the primary if that role
     /// has one.
     pub hook: String,

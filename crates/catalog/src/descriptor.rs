@@ -414,6 +414,14 @@ impl ServiceDescriptor {
         parts.join(" and ")
     }
 
+    /// Whether the service is a command of sdtd, and so always has the version of the sdtd that
+    /// deploys.
+    #[must_use]
+    pub fn is_own_program(&self) -> bool {
+        let mut sources = self.package.iter().flat_map(|package| &package.sources);
+        sources.any(|source| matches!(source, PackageSourceSpec::OwnProgram))
+    }
+
     /// Returns the services that this one depends on directly with these settings.
     #[must_use]
     pub fn dependencies_with(

@@ -16,7 +16,7 @@ use super::hook_environment::HOOK_VARIABLES;
 use super::package_values::{PackageTemplateValues, ProfileTemplateValues, ToolTemplateValues};
 use super::template_values::TemplateValues;
 
-/// The beginning of `docs/catalog.md`.
+/// The beginning of `docs/reference/catalog.md`.
 const CATALOG_HEAD: &str = "\
 # The catalog
 
@@ -24,9 +24,9 @@ const CATALOG_HEAD: &str = "\
 
 A service is a folder with a `service.yaml` and the files that it names. The folders of `--templates DIR` replace and
 extend the built-in ones. Values marked *template* are rendered by minijinja.
-[Templates and hooks](reference/templates.md) lists what they can use.
+[Templates and hooks](templates.md) lists what they can use.
 
-Start with [the core keys](extend/core-keys.md), which are a complete example. [Patterns](extend/patterns.md) has examples
+Start with [the core keys](../extend/core-keys.md), which are a complete example. [Patterns](../extend/patterns.md) has examples
 of the others.
 ";
 
@@ -87,7 +87,7 @@ done
 |---|---|---|
 ";
 
-/// Returns the text of `docs/catalog.md`: the reference of `service.yaml`.
+/// Returns the text of `docs/reference/catalog.md`: the reference of `service.yaml`.
 #[must_use]
 pub fn catalog_reference() -> String {
     schema_reference(CATALOG_HEAD, "service.yaml", &descriptor_schema())
@@ -315,8 +315,8 @@ fn describe_value_type(schema: &Json) -> String {
         return descriptions.join(" or ");
     }
     match schema["format"].as_str() {
-        Some(Seconds::FORMAT) => return "a [duration](reference/units.md)".to_owned(),
-        Some(Mebibytes::FORMAT) => return "a [size](reference/units.md)".to_owned(),
+        Some(Seconds::FORMAT) => return "a [duration](units.md)".to_owned(),
+        Some(Mebibytes::FORMAT) => return "a [size](units.md)".to_owned(),
         _ => {}
     }
 

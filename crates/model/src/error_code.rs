@@ -145,7 +145,7 @@ error_codes! {
     UnknownKey "SDTD-INVENTORY-05" {
         title: "The inventory has an unknown key",
         cause: "The key does not exist at this place. It is misspelled, or belongs to another level.",
-        remedy: "Correct or remove it. `docs/inventory.md` lists all keys.",
+        remedy: "Correct or remove it. `docs/reference/inventory.md` lists all keys.",
     }
     KeyWithoutEffect "SDTD-INVENTORY-06" {
         title: "A key of the inventory has no effect",
@@ -237,12 +237,12 @@ error_codes! {
     CatalogInvalid "SDTD-CATALOG-01" {
         title: "A service of the catalog can't be used",
         cause: "A descriptor, a template or a lock file of a service is wrong. With `--templates` it may be one of yours.",
-        remedy: "Correct the file at the line that the message names. `docs/catalog.md` describes the format.",
+        remedy: "Correct the file at the line that the message names. `docs/reference/catalog.md` describes the format.",
     }
     DescriptorKeyInvalid "SDTD-CATALOG-02" {
         title: "A key or value of `service.yaml` is wrong",
         cause: "The key is unknown or missing, or its value is not allowed there.",
-        remedy: "Correct it as the message says. `docs/catalog.md` lists all keys.",
+        remedy: "Correct it as the message says. `docs/reference/catalog.md` lists all keys.",
     }
     DescriptorNameUnknown "SDTD-CATALOG-03" {
         title: "`service.yaml` names something that does not exist",
@@ -914,7 +914,7 @@ error_codes! {
     BackupIncomplete "SDTD-BACKUP-07" {
         title: "A backup or a restore leaves something out",
         cause: "A service has data but no backup hook, or a store could not save or restore something as it was.",
-        remedy: "If you need it, save it with the service's own tools. `docs/backup.md` lists what backups hold.",
+        remedy: "If you need it, save it with the service's own tools. `docs/guides/backup.md` lists what backups hold.",
     }
     RestoreUnfinished "SDTD-BACKUP-08" {
         title: "A restore was cut off while it replaced a store's data",
@@ -940,12 +940,12 @@ error_codes! {
     PortsStayOpen "SDTD-SECURITY-03" {
         title: "A service can be used without a login",
         cause: "It has no login, `security: on` is not set, or another service needs it open.",
-        remedy: "Let only machines that you trust connect, with `firewall:` in the inventory (docs/firewall.md).",
+        remedy: "Let only machines that you trust connect, with `firewall:` in the inventory (docs/guides/firewall.md).",
     }
     SecretsUnusable "SDTD-SECURITY-04" {
         title: "The secrets can't be read or saved",
         cause: "Their file is damaged, readable by others or tracked by git, or the command under `secrets:` failed.",
-        remedy: "Do what the message says; docs/security.md shows the format of the file.",
+        remedy: "Do what the message says; docs/guides/secrets.md shows the format of the file.",
     }
     AuthorityKeyMissing "SDTD-SECURITY-05" {
         title: "The key of the certificate authority is missing",
@@ -1016,7 +1016,7 @@ error_codes! {
     InvalidDrill "SDTD-DRILL-02" {
         title: "A drill does not exist or has mistakes",
         cause: "There is no drill with this name, or its file can't be used.",
-        remedy: "`sdtd drill list` shows all drills. `docs/drills.md` describes the format.",
+        remedy: "`sdtd drill list` shows all drills. `docs/reference/drills.md` describes the format.",
     }
     NoDrillTarget "SDTD-DRILL-03" {
         title: "A drill finds nothing to break",

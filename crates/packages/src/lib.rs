@@ -16,7 +16,7 @@
 //! from all this: it fetches a distribution's packages for a host that can't.
 //!
 //! Nothing here connects to the cluster's hosts, and nothing prints: callers get
-//! [`PackageProgress`]. See `docs/packages.md`.
+//! [`PackageProgress`]. See `docs/concepts/packages.md`.
 
 pub mod apt;
 mod archive_layout;

@@ -1,4 +1,4 @@
-# All keys: docs/catalog.md of sdtd. After each change, run `sdtd service check` on this folder.
+# All keys: docs/reference/catalog.md of sdtd. After each change, run `sdtd service check` on this folder.
 title: "<< name >>"
 <% if command %>
 # The package may have folders and a user of its own, so ours get other names.

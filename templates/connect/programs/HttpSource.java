@@ -26,7 +26,7 @@ import org.apache.kafka.connect.source.SourceRecord;
 import org.apache.kafka.connect.source.SourceTask;
 
 /**
- * Polls an HTTP API that answers with JSON, and writes a message for each element (docs/connectors.md).
+ * Polls an HTTP API that answers with JSON, and writes a message for each element (docs/guides/connectors.md).
  *
  * 1. A request that fails is tried again for ever, and its cause is the task's note.
  * 2. The offset is the time of the last answer, so a restart does not use up the API's quota.

@@ -24,7 +24,7 @@ import org.postgresql.util.PSQLException;
 import org.slf4j.LoggerFactory;
 
 /**
- * Writes JSON messages to a table of PostgreSQL, each exactly once (docs/connectors.md).
+ * Writes JSON messages to a table of PostgreSQL, each exactly once (docs/guides/connectors.md).
  *
  * 1. Rows are committed before put() returns, and Connect commits offsets only after that.
  * 2. A message's place is its row's key, so one that comes again adds no row. Its time is part of that key, since a

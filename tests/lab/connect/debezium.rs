@@ -1,5 +1,5 @@
 //! Debezium's source for PostgreSQL as a plugin, with the commands and the inventory of
-//! `docs/connectors.md`.
+//! `docs/guides/connectors.md`.
 
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::wait_for;
@@ -12,7 +12,7 @@ use super::psql_command;
 pub fn the_changes_of_a_table_reach_a_topic(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let page = std::fs::read_to_string(project_path("docs/connectors.md")).unwrap();
+    let page = std::fs::read_to_string(project_path("docs/guides/connectors.md")).unwrap();
     let section = page.split("\n## Plugins").nth(1).unwrap();
     let block = |language: &str| {
         let after_fence = section.split(&format!("```{language}\n")).nth(1).unwrap();

@@ -8,7 +8,8 @@ use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::{PASSWORD, PASSWORD_HEADER, wait_for};
 use crate::support::golden::project_path;
 use crate::support::harness::report_progress;
-use crate::support::lab::{Lab, address, ssh_config};
+use crate::support::lab::inventory::adapt_to_lab;
+use crate::support::lab::{Lab, address};
 use crate::support::load::now;
 
 use super::{psql_command, wait_for_answer, wait_for_connector};
@@ -61,13 +62,10 @@ fn deploy_example(lab: &mut Lab, cli: &Cli, first_lines: &str) -> PathBuf {
     std::fs::create_dir(cli.path("stand-in")).unwrap();
     cli.write("stand-in/api.py", &read("stand-in/api.py"));
 
-    let text = read("no-code.yaml")
-        .replace("pi1.local", &address("pi1"))
-        .replace("user: pi", &format!("config: {}", ssh_config().display()))
-        .replace(
-            "messages: true",
-            &format!("messages: true, password: {PASSWORD}"),
-        );
+    let text = adapt_to_lab(&read("no-code.yaml")).replace(
+        "messages: true",
+        &format!("messages: true, password: {PASSWORD}"),
+    );
     let inventory = cli.write_inventory(&format!("{first_lines}{text}"));
     cli.deploy(&inventory).assert_success();
     cli.assert_up_to_date(&inventory);

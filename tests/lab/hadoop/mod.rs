@@ -1,4 +1,4 @@
-//! The full stack of `inventories/sdtd.yaml`: deployed despite kills, rolled under load, scaled,
+//! The full stack of `examples/sdtd`: deployed despite kills, rolled under load, scaled,
 //! and with hosts replaced or lost. Each test reuses the cluster of the previous one.
 
 mod hbase;
@@ -32,21 +32,17 @@ const TIMEOUT: u64 = 1200;
 /// The initial handler count of a region server.
 const INITIAL_HANDLERS: u32 = 10;
 
-/// Writes the services of `inventories/sdtd.yaml` for the lab's hosts. HDFS is set to detect a dead
+/// Writes the services of `examples/sdtd` for the lab's hosts. HDFS is set to detect a dead
 /// host within a minute.
 fn write_inventory(cli: &Cli, handlers: u32) -> PathBuf {
-    let shipped = std::fs::read_to_string(project_path("inventories/sdtd.yaml")).unwrap();
+    let shipped = std::fs::read_to_string(project_path("examples/sdtd/inventory.yaml")).unwrap();
     let services = &shipped[shipped.find("services:").unwrap()..];
     let recheck = "datanodes: 5, config: { dfs.namenode.heartbeat.recheck-interval: 10000 }";
     let services = services.replace("datanodes: 5", recheck);
     let handlers = format!("hbase: {{ config: {{ hbase.regionserver.handler.count: {handlers} }},");
     let services = services.replace("hbase: {", &handlers);
     let text = Inventory::new().with_services(&services);
-    std::fs::create_dir_all(cli.path("inventories")).unwrap();
-    cli.write(
-        "inventories/sdtd.yaml",
-        &text.replace("memory: 1G", "memory: 4G"),
-    )
+    cli.write_inventory(&text.replace("memory: 1G", "memory: 4G"))
 }
 
 /// The first deploy is killed twice, and the example's commands are run. Then a start is killed.

@@ -87,11 +87,11 @@ pub fn a_job_writes_exactly_once_through_faults(lab: &mut Lab) {
     cluster.remove_job_and_destroy(lab, "/savepoint-");
 }
 
-/// The JDBC connector and its driver are fetched as `docs/jobs.md` shows it.
+/// The JDBC connector and its driver are fetched as `docs/services/flink.md` shows it.
 pub fn a_job_writes_to_postgresql_with_its_own_jars(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let documented = include_str!("../../../docs/jobs.md").split("```sh\n");
+    let documented = include_str!("../../../docs/services/flink.md").split("```sh\n");
     let fetch = documented.filter_map(|block| block.split("```").next());
     let fetch = String::from_iter(fetch.filter(|block| block.contains("dependency:copy")));
     run_with_timeout(&mut cli.shell(&fetch), 600).assert_success();

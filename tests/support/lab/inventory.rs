@@ -55,3 +55,13 @@ impl Inventory {
         text
     }
 }
+
+/// Gives an inventory for the boards `pi1.local` to `pi5.local` the way to the lab's hosts.
+pub fn adapt_to_lab(inventory: &str) -> String {
+    let ssh = format!("ssh: {{ config: {}, ", super::ssh_config().display());
+    let mut text = inventory.replace("ssh: { ", &ssh);
+    for host in super::HOSTS {
+        text = text.replace(&format!("{host}.local"), &super::address(host));
+    }
+    text
+}

@@ -25,6 +25,8 @@ use super::golden::project_path;
 use super::harness::{host_logs_folder, is_switched_on, report_progress, run_cluster_test, skip};
 
 pub const HOSTS: [&str; 5] = ["pi1", "pi2", "pi3", "pi4", "pi5"];
+/// The address of this machine in the lab's network.
+pub const OPERATOR_ADDRESS: &str = "10.77.0.254";
 /// The hosts on which the default cluster has a ZooKeeper server.
 pub const ZOOKEEPER_HOSTS: [&str; 3] = ["pi1", "pi2", "pi3"];
 /// The name of the cluster of [`Inventory::new`], for [`Lab::mark_intact`].

@@ -220,17 +220,17 @@ pub(crate) const TOP: &[InventoryKey] = &[
     inventory_key(
         "connectors",
         InventoryKeyType::Connectors,
-        "The plugins that carry data into and out of topics, by name; see [Connectors](connectors.md).",
+        "The plugins that carry data into and out of topics, by name; see [Connectors](../guides/connectors.md).",
     ),
     inventory_key(
         "charts",
         InventoryKeyType::Charts,
-        "The live charts on the dashboard's page Charts, by title; see [Dashboard](dashboard.md#charts-of-values).",
+        "The live charts on the dashboard's page Charts, by title; see [Draw a live chart](../guides/charts.md).",
     ),
     inventory_key(
         "security",
         InventoryKeyType::OneOf(&["on", "off"]),
-        "Whether services use TLS, and programs log in; see [Security](security.md). A running cluster changes in phases.",
+        "Whether services use TLS, and programs log in; see [Security](../guides/security.md). A running cluster changes in phases.",
     ),
     inventory_key(
         "users",
@@ -250,7 +250,7 @@ pub(crate) const TOP: &[InventoryKey] = &[
     inventory_key(
         "firewall",
         InventoryKeyType::Mapping(FIREWALL),
-        "Refuses everyone but the cluster's hosts and the clients that you name; see [Keep strangers out](firewall.md).",
+        "Refuses everyone but the cluster's hosts and the clients that you name; see [Keep strangers out](../guides/firewall.md).",
     ),
     inventory_key(
         "jobs",
@@ -260,7 +260,7 @@ pub(crate) const TOP: &[InventoryKey] = &[
     inventory_key(
         "apps",
         InventoryKeyType::Apps,
-        "Your own web servers, workers, scheduled or one-time jobs and static sites, by name; see [Apps](apps.md).",
+        "Your own web servers, workers, scheduled or one-time jobs and static sites, by name; see [Apps](../guides/apps.md).",
     ),
     inventory_key(
         "drills",

@@ -95,7 +95,7 @@ impl InventoryDraft {
     #[must_use]
     pub fn to_yaml(&self, catalog: &Catalog) -> String {
         let mut out = format!(
-            "# Written by `sdtd init`; change it as you like. sdtd's docs/inventory.md describes all keys, and\n\
+            "# Written by `sdtd init`; change it as you like. sdtd's docs/reference/inventory.md describes all keys, and\n\
              # `sdtd schema` prints a schema for editors. `sdtd plan --offline` checks this file.\n\
              cluster: {}\n",
             self.cluster
@@ -104,7 +104,7 @@ impl InventoryDraft {
         if matches!(self.hosts, DraftHosts::Ssh { .. }) {
             out.push_str(
                 "\n# Besides the hosts, only these machines can connect to the services. SSH stays as it is.\n\
-                 # Add your clients, or a network such as 192.168.1.0/24; see docs/firewall.md.\nfirewall:\n",
+                 # Add your clients, or a network such as 192.168.1.0/24; see docs/guides/firewall.md.\nfirewall:\n",
             );
             let _ = match self.operator_address {
                 Some(address) => writeln!(out, "  allow: [{address}]  # this machine"),

@@ -28,6 +28,7 @@ pub(crate) fn keep_recorded_versions(
     for (name, folder) in catalog.folders_of(cluster.services.keys()) {
         let service = &cluster.services[name];
         let kept = most_recorded_version(cluster, facts, name)
+            .filter(|_| !folder.descriptor.is_own_program())
             .filter(|recorded| folder.descriptor.version_spec(recorded).is_some())
             .filter(|recorded| match service.version_choice {
                 VersionChoice::Exact => false,

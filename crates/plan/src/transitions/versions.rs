@@ -130,7 +130,7 @@ fn obstacle_to_change(
     if let Some((_, reason)) = refusals.find(|(name, _)| names_version(name, from)) {
         return Some(reason.clone());
     }
-    if is_same_line(from, to) {
+    if is_same_line(from, to) || descriptor.is_own_program() {
         return None;
     }
     if !wanted

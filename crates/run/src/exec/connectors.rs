@@ -1,14 +1,20 @@
 //! Has a service's agent change its connectors. See `docs/design/connectors.md`.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::retry::Retry;
 use sdtd_plan_model::connector_model::{ConnectorAction, ConnectorChange};
 
 use crate::jobs::HookAgent;
 use crate::verify::Prober;
+
+/// How long a change waits for a worker, before `--patience` multiplies it.
+const WORKER_START: Duration = Duration::from_secs(90);
 
 /// Makes a change, and returns what the agent says about its result.
 pub(super) async fn apply_connector_change(
@@ -20,7 +26,16 @@ pub(super) async fn apply_connector_change(
     request["patience"] = prober.patience.into();
 
     let answer = async {
-        let mut agent = HookAgent::start(prober, &change.service, &change.agent).await?;
+        // After a boot the workers run, and so need no step, but may not answer yet.
+        let mut retry = Retry::new("a worker that answers", Duration::from_secs(2))
+            .within(WORKER_START * prober.patience);
+        let mut agent = loop {
+            match HookAgent::start(prober, &change.service, &change.agent).await {
+                Ok(agent) => break agent,
+                Err(problem) if retry.pause_after(&problem.cause).await => {}
+                Err(problem) => return Err(problem),
+            }
+        };
         agent.exchange(&request).await
     };
     answer.await.map_err(|problem| {

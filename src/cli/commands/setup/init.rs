@@ -1,4 +1,4 @@
-//! `sdtd init`: a first inventory, by a few questions on a terminal or by flags.
+//! `sdtd init`: a first inventory, by a few questions on a terminal, by flags, or from an example.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, UdpSocket};
@@ -19,6 +19,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::{ClusterName, ServiceName};
 
+use super::init_example::{example_names, write_example};
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::inventory::{inventory_failure, load_catalog};
 use crate::cli::context::inventory_edit::write_inventory;
@@ -38,6 +39,11 @@ pub struct InitArgs {
     /// The same, as an option that every command accepts.
     #[arg(short = 'i', long = "inventory", value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "file")]
     inventory: Option<PathBuf>,
+    /// Write an example with its instructions into the new folder NAME, instead of asking.
+    #[arg(long, value_name = "NAME", value_parser = example_names(), conflicts_with_all = [
+        "file", "inventory", "cluster", "hosts", "local", "user", "services", "counts", "force",
+    ])]
+    example: Option<String>,
     /// The cluster's name.
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -72,6 +78,10 @@ impl InitArgs {
 /// # Errors
 /// When an answer is missing or wrong, or there is such a file already.
 pub fn run_init_command(global: &GlobalArgs, args: &InitArgs) -> Result<(), CommandFailure> {
+    if let Some(name) = &args.example {
+        return write_example(global, name);
+    }
+
     let catalog = load_catalog(global)?;
     let asking = QuestionMode::new(global);
     confirm_overwrite(asking, args)?;

@@ -4,4 +4,5 @@ pub mod check;
 pub mod deploy;
 pub mod destroy;
 pub mod init;
+mod init_example;
 pub mod plan;

@@ -3,6 +3,7 @@
 pub mod bundle;
 pub mod completions;
 pub mod lock_requirements;
+pub mod manual;
 pub mod reference;
 pub mod schema;
 pub mod service;

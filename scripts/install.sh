@@ -1,0 +1,106 @@
+#!/bin/sh
+# Installs sdtd from the files of a release. `sh install.sh --help` says more.
+set -eu
+
+# scripts/release writes the address of a published release here.
+source=
+
+usage() {
+  cat <<'END'
+Usage: sh install.sh [--from URL_OR_FOLDER] [--prefix FOLDER]
+
+Picks the archive for this machine, checks its sum, and installs sdtd with its man pages and
+completions. An earlier sdtd is replaced. Clusters and their data are not touched.
+
+  --from     where SHA256SUMS and the archives are; by default beside this script
+  --prefix   gets bin/ and share/; ~/.local by default, and /usr/local for root
+END
+}
+
+die() {
+  printf 'install.sh: %s\n' "$*" >&2
+  exit 1
+}
+
+has() { command -v "$1" >/dev/null 2>&1; }
+
+# Prints the end of the archive's name.
+detect_platform() {
+  # A 32-bit Raspberry Pi OS often has a 64-bit kernel.
+  case "$(uname -s) $(uname -m) $(getconf LONG_BIT 2>/dev/null || echo 64)" in
+    "Linux x86_64 "*) echo x86_64 ;;
+    "Linux aarch64 64") echo aarch64 ;;
+    "Linux aarch64 32" | "Linux armv7l "* | "Linux armv8l "*) echo armhf ;;
+    "Darwin arm64 "*) echo macos-aarch64 ;;
+    *) die "there is no sdtd for $(uname -s) on $(uname -m). Run it on another machine; on Windows, in WSL" ;;
+  esac
+}
+
+fetch() { # NAME
+  case $source in
+    http://* | https://*)
+      if has curl; then
+        curl --fail --silent --show-error --location --output "$work/$1" "$source/$1"
+      elif has wget; then
+        wget --quiet --output-document "$work/$1" "$source/$1"
+      else
+        die "this machine has neither curl nor wget: install one of them"
+      fi
+      ;;
+    *) cp "$source/$1" "$work/$1" ;;
+  esac || die "can't get $source/$1; --from names the place of the release's files"
+}
+
+compute_sum() { # FILE
+  if has sha256sum; then sha256sum <"$1"; else shasum -a 256 <"$1"; fi | cut -d ' ' -f 1
+}
+
+main() {
+  if [ "$(id -u)" = 0 ]; then prefix=/usr/local; else prefix=$HOME/.local; fi
+  if [ -f "$0" ] && [ -f "$(dirname "$0")/SHA256SUMS" ] || [ -z "$source" ]; then
+    source=$(dirname "$0")
+  fi
+  while [ $# != 0 ]; do
+    case $1:$# in
+      -h:* | --help:*) usage; exit 0 ;;
+      --from:1 | --prefix:1) usage >&2; exit 2 ;;
+      --from:*) source=${2%/} ;;
+      --prefix:*) prefix=$2 ;;
+      *) usage >&2; exit 2 ;;
+    esac
+    shift 2
+  done
+
+  platform=$(detect_platform)
+  work=$(mktemp -d)
+  trap 'rm -rf "$work"' EXIT
+  trap 'exit 130' INT TERM HUP
+
+  fetch SHA256SUMS
+  line=$(grep -E "^[0-9a-f]{64}  sdtd-[0-9.]+-$platform\.tar\.gz$" "$work/SHA256SUMS") ||
+    die "$source has no archive for $platform"
+  archive=${line##* }
+  fetch "$archive"
+  [ "$(compute_sum "$work/$archive")" = "${line%% *}" ] ||
+    die "$archive does not have the sum that SHA256SUMS names, so nothing was installed. Get both again"
+  tar -C "$work" -xzf "$work/$archive"
+  folder=$work/${archive%.tar.gz}
+
+  # The earlier program stays until the new one has run on this machine.
+  new=$prefix/bin/.sdtd.new
+  { mkdir -p "$prefix/bin" && cp "$folder/bin/sdtd" "$new"; } ||
+    die "can't write to $prefix; name another folder with --prefix, or use sudo"
+  version=$("$new" --version) || { rm "$new"; die "the program in $archive does not run here"; }
+  mv "$new" "$prefix/bin/sdtd"
+  cp -R "$folder/share" "$prefix"
+
+  echo "$version is installed in $prefix/bin."
+  case :$PATH: in
+    *:"$prefix/bin":*) ;;
+    *) echo "That folder is not on your PATH yet. Add it: export PATH=\"$prefix/bin:\$PATH\"" ;;
+  esac
+  has ssh || echo "sdtd needs ssh. On Debian: sudo apt-get install openssh-client"
+}
+
+# A download of this script that is cut off runs nothing.
+main "$@"

@@ -1,0 +1,102 @@
+//! `sdtd init --example`: writes a folder of `examples/`, which is built into the program.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use clap::builder::{PossibleValue, PossibleValuesParser};
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::output::output_error;
+use crate::report::{StatusMark, count_noun, standard_output};
+
+struct Example {
+    name: &'static str,
+    /// The path in its folder and the text of each file. The first is `README.md`.
+    files: &'static [(&'static str, &'static str)],
+}
+
+macro_rules! examples {
+    ($($name:literal: [$($file:literal),* $(,)?],)*) => {
+        &[$(Example {
+            name: $name,
+            files: &[$(($file, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/", $name, "/", $file)))),*],
+        }),*]
+    };
+}
+
+/// The files are listed, since a folder in which somebody has deployed has secrets too.
+const EXAMPLES: &[Example] = include!("../../../../examples/contents.in");
+
+impl Example {
+    fn title(&self) -> &'static str {
+        let (_, readme) = self.files[0];
+        let heading = readme.lines().next().unwrap_or_default();
+        heading.trim_start_matches("# ")
+    }
+}
+
+/// Returns the parser of an example's name. It gives `--help` their titles.
+pub(super) fn example_names() -> PossibleValuesParser {
+    let values = EXAMPLES.iter();
+    PossibleValuesParser::new(values.map(|one| PossibleValue::new(one.name).help(one.title())))
+}
+
+/// Writes an example into a new folder with its name.
+///
+/// # Errors
+/// `Refused` if something has that name already, and `Failed` if the folder can't be written.
+pub(super) fn write_example(global: &GlobalArgs, name: &str) -> Result<(), CommandFailure> {
+    let example = EXAMPLES.iter().find(|one| one.name == name);
+    let example = example.expect("the command line takes only the names of examples");
+
+    if fs::symlink_metadata(name).is_ok() {
+        let cause = format!("`{name}` exists already and was not changed");
+        let problem = Problem::new(ErrorCode::InventoryExists, cause)
+            .with_help("rename it, or run this command in another folder");
+        return Err(CommandFailure::new(FailureKind::Refused, problem));
+    }
+    write_folder(example).map_err(|error| {
+        let cause = format!("the folder `{name}` can't be written: {error}");
+        let problem = Problem::new(ErrorCode::OutputFailed, cause)
+            .with_help("run this command in a folder of your own");
+        CommandFailure::new(FailureKind::Failed, problem)
+    })?;
+
+    print_summary(global, example).map_err(output_error)
+}
+
+/// The folder gets its name last, so that an interrupted run leaves none that lacks files.
+fn write_folder(example: &Example) -> io::Result<()> {
+    let staging = tempfile::tempdir_in(".")?;
+    let folder = staging.path().join(example.name);
+    for (name, text) in example.files {
+        let path = folder.join(name);
+        fs::create_dir_all(path.parent().unwrap_or(&folder))?;
+        fs::write(&path, text)?;
+        if text.starts_with("#!") {
+            let mode = fs::metadata(&path)?.permissions().mode();
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode | 0o100))?;
+        }
+    }
+    fs::rename(folder, example.name)
+}
+
+fn print_summary(global: &GlobalArgs, example: &Example) -> io::Result<()> {
+    let mut out = standard_output();
+    let name = example.name;
+    if global.json {
+        let inventory = Path::new(name).join("inventory.yaml");
+        return out.write_json(&serde_json::json!({ "v": SCHEMA, "inventory": inventory }));
+    }
+
+    let files = count_noun(example.files.len(), "file");
+    let found = format!("{}; {files}", example.title());
+    out.write_check(StatusMark::Done, &format!("wrote {name}/"), 0, &found)?;
+    out.write_line(&format!("next: cd {name}, and follow README.md"))
+}
