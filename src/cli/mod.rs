@@ -159,7 +159,7 @@ enum Command {
     Support(support::SupportArgs),
     /// Pack all packages, for a site without internet access.
     Bundle(bundle::BundleArgs),
-    /// Lock the Python requirements of an app, or the jars of a plugin.
+    /// Lock an app's Python requirements, or a plugin's jars.
     ///
     /// It resolves them for the hosts, and writes them with their hashes to a lock file.
     LockRequirements(lock_requirements::LockRequirementsArgs),

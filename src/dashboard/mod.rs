@@ -15,6 +15,7 @@ mod action_runner;
 mod alert_sender;
 mod assets;
 mod chart_feeds;
+mod chart_reader;
 mod cluster_state;
 mod connections;
 mod json_layout;

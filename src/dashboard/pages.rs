@@ -13,9 +13,13 @@ use minijinja::context;
 use minijinja::value::{Serde, Value};
 use serde_json::json;
 
+use sdtd_model::ChartSpec;
+use sdtd_traffic::quantities::parse_duration;
+
 use super::access::{Permission, find_cookie};
 use super::action_form::ActionChoices;
 use super::cluster_state::ClusterState;
+use super::message_search::split_conditions;
 use super::page_renderer::render_template;
 use super::page_values::{
     broker_host_values, connector_values, draw_live_diagram, group_values, host_values,
@@ -23,7 +27,6 @@ use super::page_values::{
 };
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
-use super::value_charts::chart_of_query;
 
 /// The name of each page, which is that of its path and its template, and what it gives access to.
 pub(super) const PAGES: [(&str, Permission); 12] = [
@@ -46,6 +49,27 @@ const LISTED_MARKS: usize = 12;
 
 /// The parameters in a request's address.
 pub(super) type QueryParameters = BTreeMap<String, String>;
+
+/// Returns the chart that the form on a topic's page asks for; `None` until it has a field.
+pub(super) fn chart_of_query(query: &QueryParameters) -> Option<ChartSpec> {
+    let text = |name: &str| query.get(name).cloned().unwrap_or_default();
+    let window_s = parse_duration(&text("window")).map(|window| window.as_secs());
+    let window_s = window_s
+        .ok()
+        .filter(|one| ChartSpec::WINDOWS_S.contains(one));
+
+    let spec = ChartSpec {
+        title: String::new(),
+        topic: text("name"),
+        value: text("value"),
+        by: text("by"),
+        conditions: split_conditions(&text("where"))
+            .map(str::to_owned)
+            .collect(),
+        window_s: window_s.unwrap_or(ChartSpec::DEFAULT_WINDOW_S),
+    };
+    (!spec.value.is_empty()).then_some(spec)
+}
 
 /// A request for a page: the dashboard, the page's name, the query parameters and the headers.
 pub(super) struct PageRequest {

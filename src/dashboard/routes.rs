@@ -83,7 +83,11 @@ fn build_route_table() -> Vec<RouteEntry> {
             page_handler("overview", |request| request.render_page()),
         ),
         ("/chart-points", Permission::Read, get(send_chart_points)),
-        ("/chart-values", Permission::Messages, get(stream_charts)),
+        (
+            "/chart-values.events",
+            Permission::Messages,
+            get(stream_charts),
+        ),
         ("/chart-form", Permission::Messages, get(send_chart_form)),
         (
             "/topic-settings",

@@ -14,39 +14,18 @@ use minijinja::value::Serde;
 use serde_json::{Value as Json, json};
 
 use sdtd_model::ChartSpec;
-use sdtd_traffic::quantities::{now_ms, parse_duration};
+use sdtd_traffic::quantities::now_ms;
 use sdtd_traffic::value_chart::MOST_LINES;
 
-use super::chart_feeds::{ChartFeed, open_feed};
-use super::message_search::split_conditions;
+use super::chart_feeds::ChartFeed;
+use super::chart_reader::open_feed;
 use super::page_renderer::render_template;
-use super::pages::QueryParameters;
+use super::pages::{QueryParameters, chart_of_query};
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
 /// How often a page gets the new points.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(400);
-
-/// Returns the chart that the form on a topic's page asks for; `None` until it has a field.
-pub(super) fn chart_of_query(query: &QueryParameters) -> Option<ChartSpec> {
-    let text = |name: &str| query.get(name).cloned().unwrap_or_default();
-    let window_s = parse_duration(&text("window")).map(|window| window.as_secs());
-    let window_s = window_s
-        .ok()
-        .filter(|one| ChartSpec::WINDOWS_S.contains(one));
-
-    let spec = ChartSpec {
-        title: String::new(),
-        topic: text("name"),
-        value: text("value"),
-        by: text("by"),
-        conditions: split_conditions(&text("where"))
-            .map(str::to_owned)
-            .collect(),
-        window_s: window_s.unwrap_or(ChartSpec::DEFAULT_WINDOW_S),
-    };
-    (!spec.value.is_empty()).then_some(spec)
-}
 
 /// A chart on one page, and what that page has of it.
 struct ChartView {

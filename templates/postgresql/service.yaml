@@ -225,6 +225,7 @@ roles:
       marker: main/global/pg_control
       # A server without data copies those of the primary.
       may_reinitialize: [{ any_of_role: { role: server, probe: &primary { http: { port: api, path: /primary } } } }]
+      may_begin_anew: true
     files:
       - { template: files/server.yaml.j2, path: "{{ paths.config }}/patroni/server.yaml", mode: "0600" }
       - { template: files/parameters.yaml.j2, path: "{{ paths.config }}/patroni/parameters.yaml", mode: "0600", on_change: reload }

@@ -189,7 +189,7 @@ fn options_and_public_addresses_disable_actions_and_messages() {
             "/message",
             "/charts",
             "/chart-form?name=a",
-            "/chart-values?name=a&value=b",
+            "/chart-values.events?name=a&value=b",
         ] {
             assert_eq!(dashboard.fetch(path).status, 403, "{path}");
         }

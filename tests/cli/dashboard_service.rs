@@ -128,7 +128,7 @@ fn assert_read_only_access(dashboard: &HostedDashboard, peer_token: &str) {
         "/actions",
         "/messages",
         "/search?topic=a",
-        "/chart-values?name=a&value=b",
+        "/chart-values.events?name=a&value=b",
         "/logs",
         "/log-lines",
         "/runs",

@@ -150,7 +150,11 @@ fn the_bundle_has_all_diagnostics_and_no_secret() {
         ("README.txt", vec!["Support information on the cluster `c`"]),
         (
             "sdtd.txt",
-            vec!["sdtd 0.", "system: Linux", "service kafka: "],
+            vec![
+                concat!("sdtd ", env!("CARGO_PKG_VERSION")),
+                "system: Linux",
+                "service kafka: ",
+            ],
         ),
         (
             "inventory.yaml",

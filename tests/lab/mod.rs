@@ -173,6 +173,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     connect::no_code::an_api_ends_in_a_table_and_a_moving_chart,
     connect::no_code::an_api_ends_in_a_table_and_a_moving_chart_with_security,
     connect::faults::a_table_gets_each_message_once,
+    connect::faults::the_only_database_is_lost_and_restored,
     connect::debezium::the_changes_of_a_table_reach_a_topic,
     small_stacks::kafka_spark_and_postgresql_share_a_host_and_postgresql_grows,
     small_stacks::flink_and_grafana_need_no_other_service,

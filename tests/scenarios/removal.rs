@@ -46,7 +46,11 @@ fn inventory_without(service: &ServiceName, catalog: &Catalog) -> String {
     while let Some(name) = queue.pop() {
         let descriptor = &catalog.service_folder(&name).unwrap().descriptor;
         let mut settings = descriptor.default_settings();
-        settings.insert("pair".to_owned(), true.into());
+        for (key, spec) in &descriptor.settings {
+            if spec.true_if_several.is_some() {
+                settings.insert(key.clone(), true.into());
+            }
+        }
         queue.extend(descriptor.dependencies_with(&settings));
         if &name != service && !descriptor.roles.is_empty() {
             needed.insert(name);

@@ -35,6 +35,10 @@ pub struct DataFolderSpec {
     /// (`--reinitialize`).
     #[serde(default)]
     pub may_reinitialize: Vec<Probe>,
+    /// Whether the role's only instance may start empty once the user has accepted that loss, for
+    /// services whose data no other service refers to.
+    #[serde(default)]
+    pub may_begin_anew: bool,
     /// How an instance that started with empty folders gets its data back, for services where
     /// that takes long and would slow down clients.
     #[serde(default)]
@@ -71,5 +75,17 @@ impl DataFolderSpec {
             .map(|path| path.trim_end_matches('/'))
             .map(|path| format!("{path}{}{instance_suffix}", self.suffix))
             .collect()
+    }
+}
+
+impl DataFolderSpec {
+    /// Whether an instance of this role that starts empty needs other members to get its data back.
+    #[must_use]
+    pub fn is_restored_by_peers(&self, own_role: &RoleName) -> bool {
+        self.may_reinitialize.iter().any(|probe| match probe {
+            Probe::Others { .. } | Probe::QuorumOfOthers => true,
+            Probe::AnyOfRole { role, .. } => role == own_role,
+            _ => false,
+        })
     }
 }

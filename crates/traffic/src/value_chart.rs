@@ -35,6 +35,8 @@ pub struct ChartCounts {
     pub not_json: u64,
     /// Those without the field.
     pub without_field: u64,
+    /// Those without the field that names their line.
+    pub without_name: u64,
     /// Those in which the field is not a number.
     pub not_number: u64,
     /// Those that would need a further line.
@@ -156,7 +158,11 @@ impl ValueChart {
         let name = match find_field(&document, &self.spec.by, &|_| true) {
             _ if self.spec.by.is_empty() => self.spec.value.clone(),
             Some(Value::String(text)) => text.clone(),
-            other => other.unwrap_or(&Value::Null).to_string(),
+            Some(other) => other.to_string(),
+            None => {
+                counts.without_name += 1;
+                return None;
+            }
         };
         Some((name.chars().take(LONGEST_NAME).collect(), value))
     }
@@ -273,6 +279,7 @@ mod tests {
             (r#"{"ok":true,"city":"lyon","wind":{"speed":1}}"#, 901_000),
             (r#"{"ok":true,"city":"lyon","wind":{"speed":"NaN"}}"#, 0),
             (r#"{"ok":true,"city":"lyon"}"#, 0),
+            (r#"{"ok":true,"wind":{"speed":1}}"#, 0),
             (r#"{"ok":false}"#, 0),
             ("<html>", 0),
         ] {
@@ -282,10 +289,11 @@ mod tests {
         assert_eq!(chart.points_since(0)["lyon"], [(9995, 3.0), (10_000, 4.5)]);
         assert_eq!(chart.points_since(2)["lyon"], [(10_000, 4.5)]);
         let expected = ChartCounts {
-            read: 8,
+            read: 9,
             filtered: 1,
             not_json: 1,
             without_field: 1,
+            without_name: 1,
             not_number: 1,
             too_old: 1,
             replaced: 1,

@@ -135,7 +135,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Commands that work on no inventory.
-    const WITHOUT: [&str; 8] = [
+    const WITHOUT: [&str; 9] = [
         "lock-requirements",
         "serve-dashboard",
         "bench-worker",
@@ -144,6 +144,7 @@ mod tests {
         "reference",
         "history",
         "explain",
+        "manual",
     ];
 
     fn leaves(command: &clap::Command, path: &str) -> Vec<(String, bool)> {

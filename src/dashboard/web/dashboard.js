@@ -243,7 +243,7 @@
   function followValues() {
     values?.close();
     if (document.hidden || !valueCharts.length) return;
-    values = new EventSource(`chart-values${location.search}`);
+    values = new EventSource(`chart-values.events${location.search}`);
     values.onmessage = (event) => {
       const all = JSON.parse(event.data);
       // A deploy has changed the charts of the inventory.

@@ -63,7 +63,7 @@ public final class HttpSource extends SourceConnector {
         } catch (URISyntaxException | MalformedURLException invalid) {
             // Its message would show the address.
         }
-        throw new ConfigException("`url` must be an address that begins with http:// or https://, with %20 for a space");
+        throw new ConfigException("`url` must be an address that begins with http:// or https://, and has signs such as a space or | only as %20 or %7C, also in its variables");
     }
 
     /** A cause for people, which has no secret. */
@@ -89,7 +89,7 @@ public final class HttpSource extends SourceConnector {
         private URL url;
         private TaskNote note;
         private Map<String, Integer> partition;
-        private long intervalMs, timeoutMs, retryMs = FIRST_RETRY_MS, dueMs;
+        private long intervalMs, timeoutMs, retryMs = FIRST_RETRY_MS, dueMs, mostMessageBytes;
         private FutureTask<JsonNode> request;
         private Set<String> lastElements = Set.of();
 
@@ -100,6 +100,8 @@ public final class HttpSource extends SourceConnector {
             intervalMs = parseMs("interval", config.getString("interval"));
             timeoutMs = parseMs("timeout", config.getString("timeout"));
             note = new TaskNote(settings);
+            // The rest is for the message's own fields.
+            mostMessageBytes = Long.parseLong(settings.getOrDefault("producer.override.max.request.size", "1048576")) - 1024;
 
             // Other settings have an offset of their own, so that they are tried at once.
             partition = Map.of("settings", settings.hashCode());
@@ -247,7 +249,11 @@ public final class HttpSource extends SourceConnector {
                 if (config.getBoolean("changes_only")) {
                     elements.add(value);
                 }
-                if (!lastElements.contains(value)) {
+                // Connect would end the task at such a message, and lose those behind it.
+                int bytes = (key + value).getBytes(UTF_8).length;
+                if (bytes > mostMessageBytes) {
+                    note.noteRejection("element " + count + " of an answer has " + bytes + " bytes and is left out: a message can have " + mostMessageBytes);
+                } else if (!lastElements.contains(value)) {
                     records.add(new SourceRecord(partition, Map.of("time", nowMs), config.getString("topic"), null,
                         Schema.OPTIONAL_STRING_SCHEMA, key, Schema.STRING_SCHEMA, value, nowMs));
                 }
@@ -255,7 +261,7 @@ public final class HttpSource extends SourceConnector {
             lastElements = elements;
 
             if (withoutKey > 0) {
-                note.noteSuccess(withoutKey + " of " + count + " elements lack a field of `key`, and are sent without a key"
+                note.noteSuccess(withoutKey + " of " + count + " elements lack the field that `key` names, and are sent without a key"
                     + (list.isArray() ? "" : "; if the answer has a list, name it with `items`"));
             } else {
                 note.noteSuccess(count == 0 ? "the last answer had no elements" : "");

@@ -10,10 +10,13 @@ import java.util.*;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.regex.Pattern;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.*;
 import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
 import org.apache.kafka.connect.connector.Task;
+import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
 import org.apache.kafka.connect.errors.RetriableException;
 import org.apache.kafka.connect.json.JsonConverter;
@@ -30,6 +33,8 @@ import org.slf4j.LoggerFactory;
  * 2. A message's place is its row's key, so one that comes again adds no row. Its time is part of that key, since a
  *    topic that is created again begins at offset 0.
  * 3. A message that PostgreSQL refuses goes to the dead-letter topic. Any other error is tried again for ever.
+ * 4. The database notes how far each table has come. If that is behind Connect's offset, the table is new or was
+ *    restored, and the task goes back. It never skips ahead.
  */
 public final class PostgresSink extends SinkConnector {
     private static final String DEAD_LETTERS = "errors.deadletterqueue.topic.name";
@@ -64,7 +69,9 @@ public final class PostgresSink extends SinkConnector {
         } else if (key.equals(DEAD_LETTERS) && value.isBlank()) {
             return "must name a topic: bad messages would be lost without one";
         } else if (key.startsWith("column.") && OWN_COLUMNS.contains(key.substring(7))) {
-            return "is a column that the table has anyway; write `column.OTHER: TYPE from " + key.substring(7) + "`";
+            return "is a column that the table has anyway; choose another name, as in `column.OTHER: TYPE from FIELD`";
+        } else if (key.startsWith("column.") && value.matches(".*\\[\\d+].*")) {
+            return "must name an element of a list with dots, as in `weather.0.code`";
         } else if (key.startsWith("column.") && !COLUMN.matcher(value).matches()) {
             return "must be TYPE or `TYPE from FIELD`, with text, boolean, integer, bigint, numeric, real, double precision, uuid or jsonb";
         }
@@ -74,18 +81,25 @@ public final class PostgresSink extends SinkConnector {
     /** A task, which writes the partitions that it gets. */
     public static final class Writer extends SinkTask {
         private static final long RETRY_MS = 1000;
+        /** How often a task without messages looks at its table. */
+        private static final long IDLE_CHECK_MS = 10_000;
 
         private final JsonConverter json = new JsonConverter();
         private Map<String, String> settings;
-        private String table;
+        private String table, positions;
         private TaskNote note;
         private Connection connection;
-        private long rejected;
+        private long rejected, checkedAtMs;
+        /** The offset at which Connect goes on in each partition, as far as that is known. */
+        private final Map<TopicPartition, Long> nextOffsets = new HashMap<>();
+        /** The positions in the database as this task has last seen or written them. */
+        private final Map<TopicPartition, Long> knownPositions = new HashMap<>();
 
         @Override
         public void start(Map<String, String> given) {
             settings = given;
             table = quoteName(settings.get("table")).replace(".", "\".\"");
+            positions = table.replaceFirst("\"[^\"]+\"$", "sdtd_positions");
             note = new TaskNote(settings);
             json.configure(Map.of("schemas.enable", "false", "decimal.format", "numeric"), false);
             try {
@@ -96,21 +110,95 @@ public final class PostgresSink extends SinkConnector {
         }
 
         @Override
-        public void put(Collection<SinkRecord> records) {
-            var refused = new IdentityHashMap<SinkRecord, String>();
+        public void put(Collection<SinkRecord> given) {
+            if (given.isEmpty() && connection != null && System.currentTimeMillis() - checkedAtMs < IDLE_CHECK_MS) {
+                return;
+            }
             try {
                 if (connection == null) {
                     connection = connect();
                     prepareTable();
                 }
-                insertOrRefuse(new ArrayList<>(records), refused);
+                var positionsBehind = findPositionsBehind(given);
+                var records = new ArrayList<>(given);
+                records.removeIf(record -> positionsBehind.containsKey(partitionOf(record)));
+
+                var refused = new IdentityHashMap<SinkRecord, String>();
+                insertOrRefuse(records, refused);
+                sendDeadLetters(records, refused);
+                savePositions(records);
+
+                // Only now: after an error, Connect would go back and still deliver these records first.
+                context.offset(positionsBehind);
+                knownPositions.putAll(positionsBehind);
+                nextOffsets.putAll(positionsBehind);
             } catch (SQLException error) {
                 closeConnection();
                 throw retryLater("table " + settings.get("table") + " can't be written: " + describeError(error));
             }
-
-            sendDeadLetters(records, refused);
+            checkedAtMs = System.currentTimeMillis();
             note.noteSuccess("");
+        }
+
+        private static TopicPartition partitionOf(SinkRecord record) {
+            return new TopicPartition(record.originalTopic(), record.originalKafkaPartition());
+        }
+
+        /** Returns the partitions of which the table lacks earlier messages, each with the offset to go back to. */
+        private Map<TopicPartition, Long> findPositionsBehind(Collection<SinkRecord> records) throws SQLException {
+            var stored = new HashMap<TopicPartition, Long>();
+            try (var statement = connection.createStatement()) {
+                // This also fails if the table was dropped.
+                var rows = statement.executeQuery("select topic, kafka_partition, next_offset from " + positions
+                    + " where table_name = " + quoteText(table) + " and not exists (select from " + table + " where false)");
+                while (rows.next()) {
+                    stored.put(new TopicPartition(rows.getString(1), rows.getInt(2)), rows.getLong(3));
+                }
+            }
+
+            var firstOffsets = new HashMap<TopicPartition, Long>();
+            records.forEach(record -> firstOffsets.putIfAbsent(partitionOf(record), record.originalKafkaOffset()));
+            nextOffsets.forEach(firstOffsets::putIfAbsent);
+
+            var behind = new HashMap<TopicPartition, Long>();
+            firstOffsets.forEach((partition, offset) -> {
+                Long position = stored.getOrDefault(partition, 0L);
+                // Offsets have gaps, so a position that this task knows is no sign of missing rows.
+                if (position < offset && !position.equals(knownPositions.get(partition))) {
+                    behind.put(partition, position);
+                }
+            });
+            return behind;
+        }
+
+        private void savePositions(List<SinkRecord> records) throws SQLException {
+            var reached = new HashMap<TopicPartition, Long>();
+            records.forEach(record -> reached.put(partitionOf(record), record.originalKafkaOffset() + 1));
+            if (reached.isEmpty()) {
+                return;
+            }
+
+            var rows = new StringJoiner(", ");
+            reached.forEach((partition, offset) ->
+                rows.add("(" + quoteText(table) + ", " + quoteText(partition.topic()) + ", " + partition.partition() + ", " + offset + ")"));
+            try (var statement = connection.createStatement()) {
+                statement.execute("insert into " + positions + " values " + rows
+                    + " on conflict (table_name, topic, kafka_partition) do update set next_offset = excluded.next_offset");
+            }
+            knownPositions.putAll(reached);
+            nextOffsets.putAll(reached);
+        }
+
+        @Override
+        public Map<TopicPartition, OffsetAndMetadata> preCommit(Map<TopicPartition, OffsetAndMetadata> offsets) {
+            offsets.forEach((partition, next) -> nextOffsets.putIfAbsent(partition, next.offset()));
+            return offsets;
+        }
+
+        @Override
+        public void close(Collection<TopicPartition> partitions) {
+            nextOffsets.keySet().removeAll(partitions);
+            knownPositions.keySet().removeAll(partitions);
         }
 
         private RetriableException retryLater(String cause) {
@@ -145,17 +233,33 @@ public final class PostgresSink extends SinkConnector {
 
         private void prepareTable() throws SQLException {
             try (var statement = connection.createStatement()) {
-                // `if not exists` would need the right to create tables, even if it does exist.
-                var found = statement.executeQuery("select to_regclass(" + quoteText(table) + ")");
-                if (found.next() && found.getString(1) == null) {
-                    statement.execute("create table if not exists " + table + " (topic text, kafka_partition integer, kafka_offset bigint,"
-                        + " time timestamptz, key text, value jsonb, primary key (topic, kafka_partition, kafka_offset, time))");
+                // `if not exists` would need the right to create them, even if they do exist.
+                var schema = table.contains(".") ? table.substring(0, table.indexOf('.')) : null;
+                if (schema != null && isMissing("to_regnamespace", schema)) {
+                    statement.execute("create schema if not exists " + schema);
+                }
+                if (isMissing("to_regclass", positions)) {
+                    statement.execute("create table if not exists " + positions + " (table_name text, topic text, kafka_partition integer,"
+                        + " next_offset bigint, primary key (table_name, topic, kafka_partition))");
+                }
+                // Both statements are one transaction.
+                if (isMissing("to_regclass", table)) {
+                    statement.execute("create table " + table + " (topic text, kafka_partition integer, kafka_offset bigint,"
+                        + " time timestamptz, key text, value jsonb, primary key (topic, kafka_partition, kafka_offset, time));"
+                        + " delete from " + positions + " where table_name = " + quoteText(table));
                 }
             }
             for (var setting : new TreeMap<>(settings).entrySet()) {
                 if (setting.getKey().startsWith("column.")) {
                     prepareColumn(setting.getKey().substring(7), setting.getValue());
                 }
+            }
+        }
+
+        private boolean isMissing(String lookUp, String name) throws SQLException {
+            try (var statement = connection.createStatement()) {
+                var found = statement.executeQuery("select " + lookUp + "(" + quoteText(name) + ") is null");
+                return found.next() && found.getBoolean(1);
             }
         }
 
@@ -172,7 +276,8 @@ public final class PostgresSink extends SinkConnector {
                     + quoteText(table) + "::regclass and attname = " + quoteText(name));
                 if (found.next()) {
                     if (!definition.equals(found.getString(1))) {
-                        throw new SQLException("its column " + name + " was not made as `" + definition + "`; drop the column, and it is computed again");
+                        throw new ConnectException("the table has a column " + name + " that is not `" + definition + "`. To have it computed anew, first run"
+                            + " `alter table " + table + " drop column " + quoteName(name) + "`");
                     }
                     return;
                 }
@@ -182,6 +287,13 @@ public final class PostgresSink extends SinkConnector {
                 statement.execute("alter table " + table + " add column " + quoteName(name) + " " + parts.group(1) + " generated always as ("
                     + expression + ") stored; comment on column " + table + "." + quoteName(name) + " is " + quoteText(definition));
                 connection.setNetworkTimeout(Runnable::run, 30_000);
+            } catch (SQLException error) {
+                // Waiting would not help, and a task that fails gets its earlier settings back.
+                if (Objects.toString(error.getSQLState(), "").startsWith("22")) {
+                    throw new ConnectException("column " + name + " can't be `" + definition + "`, since rows of the table have other values there: "
+                        + describeError(error));
+                }
+                throw error;
             }
         }
 
@@ -265,7 +377,7 @@ public final class PostgresSink extends SinkConnector {
                         throw cause;
                     }
                     writes.add(context.errantRecordReporter().report(record, cause));
-                    last = "offset " + record.originalKafkaOffset() + " of " + record.originalTopic() + "-" + record.originalKafkaPartition() + ": " + cause.getMessage();
+                    last = record.originalTopic() + " (partition " + record.originalKafkaPartition() + ", offset " + record.originalKafkaOffset() + "): " + cause.getMessage();
                 }
             }
 
@@ -278,7 +390,7 @@ public final class PostgresSink extends SinkConnector {
             }
             if (!writes.isEmpty()) {
                 rejected += writes.size();
-                note.noteRejection("bad messages in topic " + topic + " since the task started: " + rejected + "; the last is " + last);
+                note.noteRejection(rejected + (rejected == 1 ? " bad message has" : " bad messages have") + " gone to topic " + topic + ". The last one came from " + last);
                 LoggerFactory.getLogger(PostgresSink.class).warn("{} bad messages went to topic {}", writes.size(), topic);
             }
         }

@@ -10,6 +10,8 @@ class Handler(BaseHTTPRequestHandler):
         status, body = 200, b'{"results": [{"id": 1, "exact": 12345678901234567890.10}, {"id": 2}]}'
         if self.path.startswith("/html"):
             body = f"<html>no page {self.path}</html>".encode()
+        elif self.path == "/large":
+            body = b'[{"large": "' + b"x" * 1500000 + b'"}, {"behind": "the large one"}]'
         elif self.path == "/slow":
             time.sleep(30)
         elif self.path == "/locked" and self.headers["Authorization"] != "Bearer the-right-key":

@@ -19,6 +19,7 @@ connectors:
   good:
     class: HttpSource
     config: { url: "http://10.77.0.3:8100/", items: results, key: id, changes_only: true, interval: 1s, topic: answers }
+  large: { class: HttpSource, config: { url: "http://10.77.0.3:8100/large", topic: answers } }
   locked:
     class: HttpSource
     config: { url: "http://10.77.0.3:8100/locked", header.Authorization: "Bearer ${API_KEY}", topic: unlocked }
@@ -54,7 +55,8 @@ pub fn each_fault_is_named_and_the_rest_keeps_running(lab: &mut Lab) {
         ]);
     let status = run_with_key(&cli, WRONG_KEY, "status")
         .assert_code(4)
-        .assert_contains(&causes);
+        .assert_contains(&causes)
+        .assert_contains(&["large: element 1 of an answer has 1500016 bytes and is left out"]);
 
     let stored = run_with_key(&cli, WRONG_KEY, "consume connect-configs")
         .assert_contains(&["${sdtd:secret.html.url}"]);
@@ -75,7 +77,7 @@ pub fn each_fault_is_named_and_the_rest_keeps_running(lab: &mut Lab) {
     cli.run(&["consume", "unlocked"])
         .assert_contains(&["results"]);
     cli.run(&["consume", "answers", "--format", "json"])
-        .assert_contains(&[r#""key":"2""#, "12345678901234567890.10"]);
+        .assert_contains(&[r#""key":"2""#, "12345678901234567890.10", "the large one"]);
 
     // A wrong change leaves the connector as it was.
     let text = std::fs::read_to_string(&inventory).unwrap();

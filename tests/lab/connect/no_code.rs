@@ -39,6 +39,17 @@ pub fn an_api_ends_in_a_table_and_a_moving_chart(lab: &mut Lab) {
     let gaps = "select max(kafka_offset) + 1 - count(*) from stations";
     wait_for_answer(lab, "pi1", gaps, "2");
 
+    lab.on("pi1", &psql_command("drop table stations"));
+    wait_for_answer(lab, "pi1", gaps, "2");
+
+    // A column that the rows do not fit leaves the connector as it was.
+    let text = std::fs::read_to_string(&inventory).unwrap();
+    cli.write_inventory(&text.replace("column.name: text", "column.id: uuid from name"));
+    cli.deploy(&inventory)
+        .assert_code(1)
+        .assert_contains(&["column id can't be", "earlier settings back"]);
+    wait_for_connector(&cli, "store", |row| row["healthy"] == true);
+
     cli.run(&["destroy", "--yes"]).assert_success();
     let left = "find /etc /opt /var/lib /var/log -maxdepth 3 -name 'connect*'; pgrep -x java; true";
     assert_eq!(lab.on("pi1", left), "");

@@ -78,6 +78,10 @@ pub struct HostReplacement {
 /// The hosts by name, in the order written.
 pub(crate) type HostMap = IndexMap<HostName, Host>;
 
+/// The services of a cluster by name, in the order written or, once sorted, in the order of their
+/// dependencies.
+pub(crate) type ServiceMap = IndexMap<ServiceName, Service>;
+
 /// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {

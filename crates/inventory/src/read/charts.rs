@@ -6,10 +6,10 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::{ChartSpec, DesiredTopic};
 
 use super::reader::InventoryReader;
-use super::services::ServiceMap;
 use super::topics::warn_of_unlisted_topic;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::quote_for_message;
+use crate::model::cluster::ServiceMap;
 use crate::schema::keys::{self, ChartKey};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 

@@ -16,10 +16,9 @@ use sdtd_model::id::ServiceName;
 use super::reader::InventoryReader;
 use super::references::ReferenceUse;
 use super::service::{default_service, derive_several_settings};
-use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::find_nearest;
-use crate::model::cluster::{HostMap, Service};
+use crate::model::cluster::{HostMap, Service, ServiceMap};
 use crate::yaml::tree::MapEntry;
 
 /// Completes `needs` and `references` of all services. `entries` are those under `services:`.

@@ -7,9 +7,8 @@ use ipnet::IpNet;
 use sdtd_model::error_code::ErrorCode;
 
 use super::reader::{InventoryReader, describe_value};
-use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
-use crate::model::cluster::{HostConnection, HostMap};
+use crate::model::cluster::{HostConnection, HostMap, ServiceMap};
 use crate::model::firewall::Firewall;
 use crate::schema::keys;
 use crate::yaml::tree::{YamlNode, YamlValue};

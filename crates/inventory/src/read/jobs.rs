@@ -15,10 +15,9 @@ use sdtd_model::{DesiredJob, JobDefinition};
 
 use super::config::{UpstreamKeys, read_config};
 use super::reader::InventoryReader;
-use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{quote_for_message, quote_list};
-use crate::model::cluster::Service;
+use crate::model::cluster::{Service, ServiceMap};
 use crate::schema::keys::{self, JobKey};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 

@@ -10,10 +10,9 @@ use sdtd_model::units::DAY;
 
 use super::config::matches_key_pattern;
 use super::reader::{InventoryReader, ReadContext, describe_value};
-use super::services::ServiceMap;
 use super::users::{add_service_logins, read_logins};
 use crate::diagnostics::finding::Finding;
-use crate::model::cluster::Service;
+use crate::model::cluster::{Service, ServiceMap};
 use crate::model::security::{ClusterSecurity, SecuritySwitch};
 use crate::schema::keys;
 use crate::yaml::tree::{self, YamlNode};

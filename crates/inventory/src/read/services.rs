@@ -1,7 +1,5 @@
 //! Reads `services:`, and adds and checks the dependencies of each service.
 
-use indexmap::IndexMap;
-
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::release_line::is_older_version;
@@ -15,12 +13,8 @@ use super::service;
 use super::stand_ins::assign_stand_ins;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
-use crate::model::cluster::{HostMap, Service};
+use crate::model::cluster::{HostMap, Service, ServiceMap};
 use crate::yaml::tree::{YamlNode, YamlValue};
-
-/// The services of a cluster by name, in the order written or, once sorted, in the order of their
-/// dependencies.
-pub type ServiceMap = IndexMap<ServiceName, Service>;
 
 /// Reads `services:`, and returns them in the order of their dependencies. A service with errors is
 /// included as far as it is readable. `references` are those of apps and connectors.

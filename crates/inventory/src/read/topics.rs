@@ -9,9 +9,9 @@ use sdtd_model::id::ServiceName;
 
 use super::config::{self, UpstreamKeys};
 use super::reader::InventoryReader;
-use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message};
+use crate::model::cluster::ServiceMap;
 use crate::schema::keys::{self, PARTITIONS, REPLICAS, TopicKey};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 

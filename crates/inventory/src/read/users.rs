@@ -8,9 +8,9 @@ use sdtd_model::id::LoginName;
 use sdtd_model::security::LoginPermissions;
 
 use super::reader::InventoryReader;
-use super::services::ServiceMap;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::quote_for_message;
+use crate::model::cluster::ServiceMap;
 use crate::schema::keys;
 use crate::yaml::tree::{SourceSpan, YamlNode, YamlValue};
 

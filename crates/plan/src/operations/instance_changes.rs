@@ -105,7 +105,12 @@ impl RoleContext<'_> {
     }
 
     fn with_reinitialization_rules(&self, wave: Wave) -> Wave {
-        let before = self.spec.data.as_ref().map(|data| &data.may_reinitialize);
+        // The only member has nobody to wait for. The user has accepted the loss of its data.
+        let data = self.spec.data.as_ref().filter(|data| {
+            let members = self.stage.context.placement.members_of(self.role);
+            members.count() > 1 || !data.is_restored_by_peers(&self.role.role)
+        });
+        let before = data.map(|data| &data.may_reinitialize);
         let ready = self.probes_before_refill();
         Wave {
             width: Some(1),

@@ -10,7 +10,7 @@ use sdtd_driver::ProbeAnswer;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::InstanceId;
+use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::PlanInput;
 use sdtd_plan::hosts::role_moves::instances_to_reinitialize;
 use sdtd_plan::packages::PackageOffers;
@@ -106,6 +106,16 @@ pub(super) async fn check_may_reinitialize(
         };
 
         let accepted = &planner.options.accepted_losses;
+        let members = prober.view.instances_of_service(&id.service);
+        let is_alone = members.filter(|one| one.id.role == id.role).count() == 1;
+        if is_alone && data.is_restored_by_peers(&id.role) {
+            match check_loss_of_only_copy(planner, id, data) {
+                Ok(warning) => warnings.push(warning),
+                Err(refusal) => problems.push(refusal),
+            }
+            continue;
+        }
+
         let lost = match find_sole_replicas(&prober, data, member).await {
             Ok(lost) => lost,
             // The instance's gate finds a loss later, except an accepted one: that must be listed.
@@ -138,6 +148,44 @@ pub(super) async fn check_may_reinitialize(
     Ok(warnings)
 }
 
+/// Returns a warning if the user has accepted that the only instance of a role starts empty, and
+/// else the refusal.
+fn check_loss_of_only_copy(
+    planner: &RequestPlanner<'_>,
+    id: &InstanceId,
+    data: &DataFolderSpec,
+) -> Result<Problem, Problem> {
+    let service = id.service.as_str();
+    let host = find_former_host(planner, id);
+    let cause = format!("{host} had the only copy of the data of {service}: they are lost");
+    let problem = Problem::new(ErrorCode::DataNotRecoverable, cause);
+
+    let accepted = &planner.options.accepted_losses;
+    if !data.may_begin_anew {
+        return Err(problem.with_help(
+            "if its disk can be saved, bring it back. Otherwise begin anew: `sdtd destroy`, \
+             `sdtd deploy`, and `sdtd restore` of a backup",
+        ));
+    }
+    let restore = format!("`sdtd restore --only {service}` then loads a backup");
+    if accepted.contains(service) {
+        return Ok(problem.with_help(format!("it starts empty, as you have accepted; {restore}")));
+    }
+    let names = BTreeSet::from_iter(accepted.iter().map(String::as_str).chain([service]));
+    Err(problem.with_help(format!(
+        "if its disk can be saved, bring it back. Otherwise run the same command with \
+         `--accept-loss {}`: {service} starts empty, and {restore}",
+        Vec::from_iter(names).join(",")
+    )))
+}
+
+/// An instance has the name of its new host already, but the user knows the dead one.
+fn find_former_host<'a>(planner: &'a RequestPlanner<'_>, id: &'a InstanceId) -> &'a HostName {
+    let mut replaced = planner.observed.cluster.replaced.iter();
+    let predecessor = replaced.find(|(_, replacement)| replacement.by == id.host);
+    predecessor.map_or(&id.host, |(host, _)| host)
+}
+
 async fn find_sole_replicas(
     prober: &Prober,
     data: &DataFolderSpec,
@@ -159,11 +207,7 @@ fn loss_problem(
     id: &InstanceId,
     lost: &PartitionsByTopic,
 ) -> Problem {
-    // The instance has the name of its new host already, but the user knows the dead one.
-    let mut replaced = planner.observed.cluster.replaced.iter();
-    let predecessor = replaced.find(|(_, replacement)| replacement.by == id.host);
-    let host = predecessor.map_or(&id.host, |(host, _)| host);
-
+    let host = find_former_host(planner, id);
     let mut lines = Vec::new();
     for (topic, partitions) in lost {
         let indexes: Vec<String> = partitions.iter().map(ToString::to_string).collect();
