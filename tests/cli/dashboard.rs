@@ -105,7 +105,12 @@ fn every_route_rejects_unauthorized_requests_and_get_changes_nothing() {
             &[PASSWORD_HEADER, &origin, script],
             form,
         );
-        let is_error = response.status >= 500 || response.text().contains("template error");
+        // These two ask the brokers, which are down.
+        let is_unavailable = ["/chart-form", "/topic-settings"].contains(&path);
+        let is_error = match is_unavailable {
+            true => response.status != 503,
+            false => response.status >= 500 || response.text().contains("template error"),
+        };
         assert!(!is_error, "{path}: {}", response.text());
     }
 

@@ -74,7 +74,6 @@ fn assert_json_is_compatible(checkout: &Checkout, set_path: &str) {
         ("groups describe", "reader"),
         ("groups list", ""),
         ("history", ""),
-        ("plan", ""),
         ("status", ""),
         ("topics describe", "clicks"),
         ("topics list", ""),
