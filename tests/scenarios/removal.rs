@@ -50,6 +50,9 @@ fn inventory_without(service: &ServiceName, catalog: &Catalog) -> String {
             if spec.true_if_several.is_some() {
                 settings.insert(key.clone(), true.into());
             }
+            if let Some(value) = spec.default_with.values().next() {
+                settings.insert(key.clone(), value.clone());
+            }
         }
         queue.extend(descriptor.dependencies_with(&settings));
         if &name != service && !descriptor.roles.is_empty() {
@@ -110,6 +113,8 @@ async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult 
     let (session, _collected) = simulator.create_session();
     let planned = prepare_plan(&session, request, PackagePolicy::Fetch).await;
     let mut planned = planned.unwrap_or_else(|error| panic!("{error}\n{}", simulator.inventory));
+    // No simulated worker says which connectors it has, so each plan would ask it.
+    planned.plan.waves.retain(|wave| wave.connectors.is_empty());
     for wave in &mut planned.plan.waves {
         // Topics and elections need brokers that are ready, which the simulator does answer.
         if wave.title.contains("start kafka.") || wave.title.contains("start zookeeper.") {

@@ -126,7 +126,8 @@ impl Pipeline {
         self.cli.run(&["verify"]).assert_success();
         let primary = self.wait_for_primary();
         self.write_during(lab, "the primary is killed", |lab, _| {
-            let lock = psql_command("begin; lock table numbers; select pg_sleep(120)");
+            let lock =
+                psql_command("begin; lock table numbers in share mode; select pg_sleep(120)");
             lab.on(&primary, &format!("systemd-run --quiet --collect {lock}"));
             let waiting = "select count(*) > 0 from pg_stat_activity \
                            where wait_event_type = 'Lock' and query like 'insert%'";

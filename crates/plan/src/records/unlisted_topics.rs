@@ -43,7 +43,7 @@ pub(crate) fn unlisted_topic_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 pub(crate) fn topics_to_record(input: PlanInput<'_>) -> BTreeSet<String> {
     let recorded = recorded_topics(input);
     let listed: BTreeSet<String> = input.cluster.topics.keys().cloned().collect();
-    if topic_changes(input).next().is_some() || !recorded.is_subset(&listed) {
+    if has_new_topics(input) || !recorded.is_subset(&listed) {
         listed
     } else {
         recorded
@@ -67,7 +67,7 @@ pub(crate) fn topic_keys_to_record(input: PlanInput<'_>, is_stage_end: bool) -> 
         .any(|(name, keys)| keys.iter().any(|key| !is_listed(name, key)));
     let is_of_earlier_version =
         valid_records(input.cluster, input.facts).any(|record| record.services.is_empty());
-    if topic_changes(input).next().is_none() && !has_unlisted && !is_of_earlier_version {
+    if !has_new_topics(input) && !has_unlisted && !is_of_earlier_version {
         return keys;
     }
 
@@ -103,6 +103,20 @@ pub fn recorded_topic_keys(input: PlanInput<'_>) -> TopicKeys {
         }
     }
     all
+}
+
+/// Whether the plan changes a topic, or adds a service with topics of its own. An interrupted run
+/// may have created those before it wrote any record.
+fn has_new_topics(input: PlanInput<'_>) -> bool {
+    let is_recorded = |name| {
+        let mut records = valid_records(input.cluster, input.facts);
+        records.any(|record| record.services.contains_key(name))
+    };
+    let folders = input.catalog.folders_of(input.cluster.services.keys());
+    let mut folders = folders.into_iter();
+    topic_changes(input).next().is_some()
+        || folders
+            .any(|(name, folder)| !folder.descriptor.own_topics.is_empty() && !is_recorded(name))
 }
 
 fn topic_changes(input: PlanInput<'_>) -> impl Iterator<Item = &TopicChange> {
