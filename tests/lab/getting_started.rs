@@ -8,7 +8,7 @@ use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::file_server::serve_files_at;
 use crate::support::golden::project_path;
 use crate::support::harness::skip_unless_installed;
-use crate::support::lab::{HOSTS, Lab, OPERATOR_ADDRESS, address, ssh_config};
+use crate::support::lab::{HOSTS, Lab, OPERATOR_ADDRESS, address, known_hosts, ssh_config};
 use crate::support::pages::{blocks, walk_through};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -29,8 +29,9 @@ pub fn the_page_for_boards_prints_what_it_shows(lab: &mut Lab) {
     // This `ssh` stands in for the user's key and known hosts.
     std::fs::create_dir(cli.path("bin")).unwrap();
     let ssh = format!(
-        "#!/bin/sh\nexec /usr/bin/ssh -F {} \"$@\"\n",
-        ssh_config().display()
+        "#!/bin/sh\nexec /usr/bin/ssh -i {} -o UserKnownHostsFile={} \"$@\"\n",
+        ssh_config().with_file_name("key").display(),
+        known_hosts().display()
     );
     let ssh = cli.write("bin/ssh", &ssh);
     std::fs::set_permissions(ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
