@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use super::{DestroyOnDrop, address, cluster_index};
 use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::golden::project_path;
-use crate::support::harness::{skip, skip_unless_root};
+use crate::support::harness::{is_switched_on, skip, skip_unless_root};
 
 /// The address of the first host, and of the one that replaces it.
 fn host_address(cli: &Cli, number: u32) -> String {
@@ -55,6 +55,47 @@ pub(super) fn let_others_enter(cli: &Cli) {
     }
 }
 
+/// Returns the lines of `clients.sh show` that stay true however old a backup is.
+fn lasting_lines(shown: &str) -> String {
+    let lines = shown.split_inclusive('\n');
+    lines
+        .filter(|line| !line.starts_with("expires: "))
+        .collect()
+}
+
+/// Keeps the backup in `saved` as a fixture, unless this release has one already.
+fn keep_backup_of_new_release(cli: &Cli, shown: &str) {
+    let release = concat!(
+        env!("CARGO_PKG_VERSION_MAJOR"),
+        ".",
+        env!("CARGO_PKG_VERSION_MINOR")
+    );
+    let folder = project_path("tests/fixtures/backups").join(release);
+    if !folder.exists() {
+        let copy = format!("mkdir -p '{0}' && cp -R saved '{0}'", path_str(&folder));
+        run_with_timeout(&mut cli.shell(&copy), 60).assert_success();
+        std::fs::write(folder.join("content.txt"), lasting_lines(shown)).unwrap();
+    }
+}
+
+pub fn the_backups_of_all_releases_are_restored() {
+    for release in std::fs::read_dir(project_path("tests/fixtures/backups")).unwrap() {
+        let (release, cli) = (release.unwrap().path(), Cli::new());
+        let_others_enter(&cli);
+        let address = host_address(&cli, 1);
+        let _cluster = deploy_stores(&cli, "new", &address);
+
+        let saved = release.join("saved");
+        let mut restore = cli.sdtd(&["restore", "--from", path_str(&saved), "--yes"]);
+        run_with_timeout(&mut restore, 600).assert_success();
+
+        assert_eq!(
+            lasting_lines(&run_clients(&cli, "show", "new", &address)),
+            std::fs::read_to_string(release.join("content.txt")).unwrap()
+        );
+    }
+}
+
 pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     let cli = Cli::new();
     let_others_enter(&cli);
@@ -65,6 +106,9 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     let before = run_clients(&cli, "show", "old", &old);
     cli.run(&["backup", "--to", "saved"]).assert_success();
     drop(first_cluster);
+    if is_switched_on("UPDATE_GOLDEN") {
+        keep_backup_of_new_release(&cli, &before);
+    }
 
     let _second_cluster = deploy_stores(&cli, "new", &new);
     let mut restore = cli.sdtd(&["restore", "--from", "saved", "--yes"]);

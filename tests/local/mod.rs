@@ -31,6 +31,7 @@ pub const TESTS: &[(&str, fn())] = named_tests![
     apps::an_app_is_updated_rolled_back_and_removed_while_it_serves,
     apps::a_static_site_a_single_worker_and_jobs_run,
     backup::all_stores_are_the_same_after_a_restore_onto_another_host,
+    backup::the_backups_of_all_releases_are_restored,
     data_safety::apps::files_of_apps_are_backed_up_and_only_deleted_by_name,
     data_safety::databases::odd_databases_are_restored_and_rejected_settings_are_named,
     data_safety::topics::odd_topics_are_restored_and_reported_truly,
