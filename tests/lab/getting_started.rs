@@ -75,7 +75,9 @@ pub fn a_bare_host_installs_the_release_and_operates_a_cluster(lab: &mut Lab) {
     run_as_user("mkdir -p .ssh; install -m 600 key .ssh/id_ed25519");
 
     let install = blocks(&read_page("install.md"));
-    run_as_user(&install[1].commands);
+    let installed = run_as_user(&install[1].commands);
+    let (_, path_line) = installed.split_once("Add it: ").unwrap();
+    run_as_user(&format!("echo '{path_line}' >>.profile"));
     assert_eq!(
         run_as_user(&install[2].commands),
         format!("sdtd {VERSION}\n")

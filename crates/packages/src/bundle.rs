@@ -25,6 +25,8 @@ use super::{
 
 /// The manifest's file name. A folder with such a file is an unpacked bundle.
 pub(crate) const MANIFEST: &str = "sdtd-packages.json";
+/// The folder of the cache into which bundle files are unpacked.
+const UNPACKED: &str = "bundles";
 /// The version of the manifest's format. It grows when an older sdtd would misread a new one.
 const FORMAT: u32 = 1;
 /// The most bytes that are read as a manifest.
@@ -279,7 +281,7 @@ impl PackageBundle {
         let text = BundleManifest::read_manifest_text(file)?;
         let manifest = BundleManifest::parse(&text, file)?;
 
-        let folder = cache.join("bundles").join(&sha256_hex(&text)[..24]);
+        let folder = cache.join(UNPACKED).join(&sha256_hex(&text)[..24]);
         let above = folder.parent().unwrap_or(cache);
         fs::create_dir_all(above).map_err(PackageError::io(above))?;
         let _lock = lock_cache_file(&folder, progress).await?;
@@ -290,7 +292,7 @@ impl PackageBundle {
             let manifest = manifest.clone();
             let file = file.to_owned();
             let folder = folder.clone();
-            run_blocking(move || unpack_packages(&manifest, &file, &folder)).await?;
+            run_blocking(move || unpack_packages(&manifest, &text, &file, &folder)).await?;
         }
 
         Ok(Self {
@@ -307,6 +309,19 @@ impl PackageBundle {
             self.folder.join(&entry.file),
             entry,
         ))
+    }
+
+    /// Looks for the very package that the cluster has in the bundles that earlier runs unpacked
+    /// into this cache. Those that can't be read are passed over.
+    pub(crate) fn find_unpacked(cache: &Path, request: &PackageRequest) -> Option<UserPackage> {
+        let folders = fs::read_dir(cache.join(UNPACKED)).ok()?;
+        folders.flatten().find_map(|folder| {
+            let bundle = Self::open_folder(&folder.path()).ok()??;
+            let listed = bundle.find_listed(request)?;
+            bundle
+                .find(request)
+                .filter(|_| request.is_in_use(&listed.sha256))
+        })
     }
 
     /// Returns a package as the manifest describes it; `None` if its file is missing or has another
@@ -353,9 +368,10 @@ fn bundle_error(path: &Path, why: String) -> PackageError {
     }
 }
 
-/// `folder` appears complete or not at all.
+/// `folder` appears complete, with the manifest's text, or not at all.
 fn unpack_packages(
     manifest: &BundleManifest,
+    manifest_text: &str,
     file: &Path,
     folder: &Path,
 ) -> Result<(), PackageError> {
@@ -364,6 +380,7 @@ fn unpack_packages(
     manifest.extract_all(file, |entry| {
         Ok(Box::new(File::create_new(aside.path().join(&entry.file))?))
     })?;
+    fs::write(aside.path().join(MANIFEST), manifest_text).map_err(PackageError::io(folder))?;
     fs::rename(aside.path(), folder).map_err(PackageError::io(folder))
 }
 

@@ -305,14 +305,16 @@ impl PackageCache {
         vec![user_place, cache]
     }
 
-    /// Finds the user's own file of a package: the named one, else one in their bundle or folder.
+    /// Finds the user's own file of a package: the named one, else one in their bundle or folder,
+    /// else the cluster's own from a bundle of an earlier run.
     fn find_user_package(
         &self,
         package_request: &PackageRequest,
     ) -> Result<Option<UserPackage>, PackageError> {
-        let bundled = self
-            .bundle()
-            .and_then(|bundle| bundle.find(package_request));
+        let bundled = match self.bundle() {
+            Some(bundle) => bundle.find(package_request),
+            None => PackageBundle::find_unpacked(&self.cache, package_request),
+        };
         match &package_request.given {
             // The file that the inventory names may exist only on the machine that wrote the
             // bundle.
@@ -324,10 +326,10 @@ impl PackageCache {
         }
 
         let Some(folder) = &self.packages else {
-            return Ok(None);
+            return Ok(bundled);
         };
         let Some(file) = user_folder::find_package_file(folder, package_request)? else {
-            return Ok(None);
+            return Ok(bundled);
         };
 
         let source = package_request

@@ -77,6 +77,30 @@ async fn what_serves_several_architectures_is_there_once() {
 }
 
 #[tokio::test]
+async fn later_runs_find_the_packages_of_a_cluster_without_its_bundle() {
+    let bench = Bench::new();
+    let content = gzip(&tar(&["mill/a.jar"]));
+    let (mut wanted, archive) = packed(&bench, "mill", CpuArchitecture::X86_64, &content);
+    let out = bench.dir.path().join("all.tar");
+    let packages = vec![(wanted.clone(), archive.clone())];
+    write_bundle(&out, packages).await.unwrap();
+    let new_run = || PackageCache::new(bench.dir.path().join("cache"));
+    let first = new_run().with_user_packages(&out);
+    first.resolve(&wanted, &|_| {}).await.unwrap();
+    std::fs::remove_file(&out).unwrap();
+
+    wanted.in_use = vec![archive.sha256[..12].into()];
+    let found = new_run().resolve(&wanted, &|_| {}).await.unwrap();
+    assert_eq!(found.sha256, archive.sha256);
+
+    // Another cluster did not ask for that bundle.
+    for in_use in [vec![], vec!["0".repeat(12)]] {
+        wanted.in_use = in_use;
+        new_run().resolve(&wanted, &|_| {}).await.unwrap_err();
+    }
+}
+
+#[tokio::test]
 async fn a_package_that_changed_under_way_ends_in_no_bundle() {
     let bench = Bench::new();
     let mut packages = vec![packed(&bench, "mill", CpuArchitecture::X86_64, b"one")];

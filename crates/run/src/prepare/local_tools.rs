@@ -11,7 +11,9 @@ use sdtd_plan::PlanInput;
 use sdtd_plan::check::{CheckVerdict, HostCheck};
 use sdtd_plan::packages::missing_packages;
 use sdtd_plan::planning_context::planned_placement;
-use sdtd_plan::transitions::packages_in_use::{hosts_lacking, remove_incomplete_sources};
+use sdtd_plan::transitions::packages_in_use::{
+    hashes_in_use, hosts_lacking, remove_incomplete_sources,
+};
 
 use crate::session::Session;
 
@@ -52,11 +54,13 @@ pub async fn check_local_tools(
     let mut by_tool: BTreeMap<(LocalTool, CheckVerdict), ConcernedPackages> = BTreeMap::new();
     for key in needed {
         let mut request = package_request(input, &key)?;
+        let service = &input.cluster.services[&key.0];
+        request.in_use = hashes_in_use(input, service, &request);
         let lacking = remove_incomplete_sources(&mut request, input.cluster);
         let Some(obstacle) = session.config.package_cache.find_obstacle(&request) else {
             continue;
         };
-        let hosts = hosts_lacking(input, &placement, &input.cluster.services[&key.0])
+        let hosts = hosts_lacking(input, &placement, service)
             .into_iter()
             .map(|(host, _)| host.clone())
             .filter(|host| input.facts[host].arch == request.arch);
