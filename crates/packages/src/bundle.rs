@@ -302,6 +302,31 @@ impl PackageBundle {
         })
     }
 
+    /// Whether a file is the cache's copy of a package from a bundle file.
+    pub(crate) fn is_unpacked_copy(cache: &Path, file: &Path) -> bool {
+        file.starts_with(cache.join(UNPACKED))
+    }
+
+    /// Replaces the cache's copy of a package with the original from the bundle file.
+    pub(crate) async fn unpack_again(&self, copy: PathBuf) -> Result<(), PackageError> {
+        let manifest = self.manifest.clone();
+        let file = self.given_path.clone();
+        let folder = self.folder.clone();
+        run_blocking(move || {
+            let aside = tempfile::NamedTempFile::new_in(&folder);
+            let aside = aside.map_err(PackageError::io(&folder))?;
+            manifest.extract_all(&file, |entry| {
+                if folder.join(&entry.file) == copy {
+                    Ok(Box::new(aside.reopen()?))
+                } else {
+                    Ok(Box::new(io::sink()))
+                }
+            })?;
+            fs::rename(aside.path(), &copy).map_err(PackageError::io(&copy))
+        })
+        .await
+    }
+
     /// Returns a package's file with the checksum that it must have; `None` if it is not listed.
     pub(crate) fn find(&self, package_request: &PackageRequest) -> Option<UserPackage> {
         let entry = self.find_entry(package_request)?;

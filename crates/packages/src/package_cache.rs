@@ -140,6 +140,7 @@ impl PackageCache {
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
         self.open_bundle(progress).await?;
+        self.repair_unpacked_copy(package_request).await?;
 
         let PackageRequest { name, version, .. } = package_request;
         if let Some(user_package) = self.find_user_package(package_request)? {
@@ -158,6 +159,32 @@ impl PackageCache {
             return Ok(archive);
         }
         self.try_sources(package_request, &sources, progress).await
+    }
+
+    /// Damage to the cache's copy of a bundle is no error. The package is unpacked again if the
+    /// bundle is open, and else deleted, so that the sources are asked.
+    async fn repair_unpacked_copy(&self, request: &PackageRequest) -> Result<(), PackageError> {
+        let copy = self.find_user_package(request)?;
+        let Some(copy) =
+            copy.filter(|copy| PackageBundle::is_unpacked_copy(&self.cache, &copy.file))
+        else {
+            return Ok(());
+        };
+
+        let file = copy.file.clone();
+        let checked = self.read_user_package(copy, request).await;
+        if file.exists() && !matches!(checked, Err(PackageError::Checksum { .. })) {
+            return Ok(());
+        }
+        debug!(?file, "an unpacked package is damaged or missing");
+        if let Some(bundle) = self.bundle() {
+            return bundle.unpack_again(file).await;
+        }
+        // The request for another architecture may have deleted it already.
+        if let Err(error) = fs::remove_file(&file) {
+            debug!(?file, %error, "could not delete it");
+        }
+        Ok(())
     }
 
     /// Returns the sources in the catalog's order, except that an archive comes first if the

@@ -101,6 +101,38 @@ async fn later_runs_find_the_packages_of_a_cluster_without_its_bundle() {
 }
 
 #[tokio::test]
+async fn a_damaged_copy_of_a_bundle_in_the_cache_is_passed_over_or_repaired() {
+    let bench = Bench::new();
+    let content = gzip(&tar(&["mill/a.jar"]));
+    let (mut wanted, archive) = packed(&bench, "mill", CpuArchitecture::X86_64, &content);
+    let out = bench.dir.path().join("all.tar");
+    let packages = vec![(wanted.clone(), archive.clone())];
+    write_bundle(&out, packages).await.unwrap();
+    wanted.in_use = vec![archive.sha256[..12].into()];
+    let new_run = || PackageCache::new(bench.dir.path().join("cache"));
+    let resolve_with_bundle = async || {
+        let cache = new_run().with_user_packages(&out);
+        cache.resolve(&wanted, &|_| {}).await.unwrap().path
+    };
+    let copy = resolve_with_bundle().await;
+    let damage = |length: usize| {
+        std::fs::write(&copy, vec![0; length]).unwrap();
+        let file = std::fs::File::open(&copy).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+    };
+
+    for length in [content.len(), 1] {
+        damage(length);
+        assert_eq!(std::fs::read(resolve_with_bundle().await).unwrap(), content);
+
+        damage(length);
+        let error = new_run().resolve(&wanted, &|_| {}).await.unwrap_err();
+        assert!(matches!(error, PackageError::NotFound { .. }), "{error}");
+        assert_eq!(std::fs::read(resolve_with_bundle().await).unwrap(), content);
+    }
+}
+
+#[tokio::test]
 async fn a_package_that_changed_under_way_ends_in_no_bundle() {
     let bench = Bench::new();
     let mut packages = vec![packed(&bench, "mill", CpuArchitecture::X86_64, b"one")];
