@@ -61,7 +61,10 @@ impl Machine {
         command
             .args(["--templates", "odd"])
             .env("PATH", path_without_build_tools(&self.path("bin")))
-            .env_remove("JAVA_HOME");
+            .env_remove("JAVA_HOME")
+            // A bare Debian has no certificate authorities either.
+            .env("SSL_CERT_FILE", "/dev/null")
+            .env("SSL_CERT_DIR", "/nonexistent");
         run_with_timeout(&mut command, 60)
     }
 }

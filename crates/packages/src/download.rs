@@ -12,9 +12,10 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use reqwest::header::{HeaderName, IF_RANGE, RANGE};
-use reqwest::{Client, Response, StatusCode, Url};
+use reqwest::{Certificate, Client, Response, StatusCode, Url};
 use tokio::io::AsyncWriteExt as _;
 use tracing::debug;
+use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
 use super::remote_file::{
     RemoteFileVersion, delete_partial_file, file_length, is_web_page, join_causes,
@@ -309,7 +310,12 @@ async fn receive_body(
 fn create_client() -> Result<Client, String> {
     // This fails only if a provider is installed already, which works as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
+    // Besides the system's own, of which a bare Debian has none.
+    let authorities = TLS_SERVER_ROOT_CERTS
+        .iter()
+        .filter_map(|der| Certificate::from_der(der).ok());
     Client::builder()
+        .tls_certs_merge(authorities)
         .user_agent(concat!("sdtd/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(CONNECT)
         .read_timeout(SILENCE)
