@@ -266,7 +266,12 @@ impl PackageCache {
         system: &AptSystem,
         host_mirrors: bool,
     ) -> Result<Vec<String>, PackageError> {
-        let run = Command::new("sh")
+        let mut command = Command::new("sh");
+        if let AptAction::Download = action {
+            // A download is part of a step, and Ctrl-C lets steps end.
+            command.process_group(0);
+        }
+        let run = command
             .args(["-c", FETCH_SCRIPT, "sh"])
             .args([self.apt.as_os_str(), root.as_os_str()])
             .args([

@@ -68,6 +68,20 @@ async fn what_the_host_lacks_is_fetched_with_its_own_sources() {
 }
 
 #[tokio::test]
+async fn ctrl_c_does_not_reach_a_download() {
+    let mut bench = Bench::new();
+    // A terminal signals the process group of sdtd, which is the fifth field in proc_pid_stat(5).
+    let group = |pid: &str| format!("$(cut -d' ' -f5 /proc/{pid}/stat)");
+    let (own, parents) = (group("$$"), group(&std::process::id().to_string()));
+    apt(&mut bench, &format!("[ {own} != {parents} ] || exit 130"));
+    let system = AptSystem::parse(&answer("other os", &["var/lib/dpkg/status"])).unwrap();
+
+    let cache = bench.package_cache;
+    let fetched = cache.fetch_apt_package("b", &system, &|_| {}).await;
+    fetched.unwrap();
+}
+
+#[tokio::test]
 async fn why_it_can_not_be_fetched_is_told() {
     let mut bench = Bench::new();
     let system = AptSystem::parse(&answer("other os", &["var/lib/dpkg/status"])).unwrap();
