@@ -132,6 +132,18 @@ fn every_route_rejects_unauthorized_requests_and_get_changes_nothing() {
 }
 
 #[test]
+fn a_chart_appears_when_the_inventory_is_saved() {
+    let cli = cli_with_cluster();
+    let dashboard = start_dashboard(&cli, "127.0.0.1", &[]);
+
+    let inventory = std::fs::read_to_string(cli.path("inventory.yaml")).unwrap();
+    let chart = "charts: { Gusts: { topic: weather, value: wind_kmh } }";
+    cli.write_inventory(&format!("{inventory}{chart}\n"));
+
+    dashboard.wait_for_text("/charts", "Gusts");
+}
+
+#[test]
 fn a_token_works_once() {
     let cli = cli_with_cluster();
     let dashboard = start_dashboard(&cli, "127.0.0.1", &[]);

@@ -1,8 +1,9 @@
 //! `sdtd dashboard`: serves a live web page of the cluster, and its metrics for Prometheus.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::{Args, ValueEnum};
 use tokio::net::TcpListener;
@@ -208,14 +209,16 @@ fn print_link(
     print_text(&format!("Open {url}\n{login} Ctrl-C ends the dashboard."))
 }
 
-/// Reads the inventory again and reconnects whenever the dashboard is outdated. Returns only if the
-/// first attempt can't begin.
+/// Reads the inventory again and reconnects whenever the dashboard is outdated, or the inventory
+/// was saved. Returns only if the first attempt can't begin.
 async fn stay_connected(
     global: &GlobalArgs,
     inventory: &InventoryArg,
     opened: OpenedInventory,
     dashboard: &Dashboard,
 ) -> CommandResult {
+    let path = opened.loaded.path.clone();
+    let mut saved_at = modification_time(&path);
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
     let connection = open_connection(&run).await;
     if tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot())
@@ -227,7 +230,11 @@ async fn stay_connected(
     dashboard.replace_connection(connection);
 
     loop {
-        dashboard.wait_until_outdated().await;
+        tokio::select! {
+            () = dashboard.wait_until_outdated() => {}
+            () = wait_until_saved(&path, saved_at) => {}
+        }
+        saved_at = modification_time(&path);
         match open_inventory(global, inventory) {
             Ok(opened) => reconnect_session(&mut run, opened).await,
             Err(failure) => print_note(&format!(
@@ -239,6 +246,17 @@ async fn stay_connected(
         // no gap.
         connection.collector.snapshot_with_rates().await;
         dashboard.replace_connection(connection);
+    }
+}
+
+fn modification_time(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|data| data.modified()).ok()
+}
+
+async fn wait_until_saved(path: &Path, earlier: Option<SystemTime>) {
+    // Some editors remove the file for a moment.
+    while modification_time(path).is_none_or(|time| Some(time) == earlier) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
