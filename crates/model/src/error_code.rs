@@ -407,6 +407,11 @@ error_codes! {
         cause: "The members of a role store each other's addresses in their data, and these are private IP addresses.",
         remedy: "Use names that all hosts know, or make the addresses fixed leases in the router.",
     }
+    OperatorNotAllowed "SDTD-CHECK-13" {
+        title: "The firewall does not allow your machine",
+        cause: "The hosts see your SSH connection come from an address that is not under `firewall.allow`. sdtd works all the same, but browsers and clients at that address are refused.",
+        remedy: "Add the address to `firewall.allow` and deploy, unless you want it to be refused.",
+    }
 
     HostTaken "SDTD-OWNER-01" {
         title: "A host belongs to another cluster",

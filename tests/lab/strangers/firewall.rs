@@ -80,7 +80,12 @@ pub fn sdtd_works_through_ssh_and_follows_new_addresses(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let rest = "firewall: {}\nservices:\n  kafka: { mode: kraft, controllers: [pi1], brokers: 2, heap: 256M }\n";
+    let refused = "pi1, pi2, pi3: your SSH connection comes from 10.77.0.254, and browsers";
+    let allowing = rest.replace("{}", "{ allow: { kafka: [10.77.0.0/24] } }");
+    cli.write_inventory(&inventory(3, &allowing));
+    assert!(!run(&cli, "check").combined().contains("SDTD-CHECK-13"));
     cli.write_inventory(&inventory(3, rest));
+    run(&cli, "check").assert_contains(&[refused, "SDTD-CHECK-13"]);
     run(&cli, "deploy");
     run(&cli, "topics create notes");
     run(&cli, "produce notes kept");

@@ -24,6 +24,7 @@ mod job_capacity;
 mod marked_blocks;
 pub mod memory_budget;
 mod name_resolution;
+mod operator_access;
 mod outside_access;
 pub(crate) mod placement_conflicts;
 mod ports_and_memory;
@@ -41,6 +42,7 @@ pub use foreign_things::OWNERSHIP;
 pub use job_capacity::JOBS;
 pub(crate) use job_capacity::job_capacity_checks;
 pub use marked_blocks::damaged_block_checks;
+pub use operator_access::operator_access_check;
 pub use system::{SUDO, sudo_password_check};
 
 use serde::Serialize;

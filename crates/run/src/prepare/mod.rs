@@ -22,6 +22,7 @@ mod few_replicas;
 mod foreign_things;
 mod host_replacement;
 mod local_tools;
+mod operator_access;
 mod outage;
 mod package_search;
 mod package_verification;
@@ -53,6 +54,7 @@ use crate::session::Session;
 
 pub use apt_availability::check_apt_packages;
 pub use local_tools::check_local_tools;
+pub use operator_access::check_operator_access;
 pub use outage::{OutagePolicy, check_outage};
 pub use package_search::{PackagePolicy, fetch_packages};
 pub use planner::plan_failure;

@@ -19,7 +19,8 @@ use sdtd_run::observe::observe_reachable;
 use sdtd_run::observe::security::check_certificates;
 use sdtd_run::prepare::connections::check_connections;
 use sdtd_run::prepare::{
-    Request, RequestedAction, check_apt_packages, check_local_tools, plan_failure,
+    Request, RequestedAction, check_apt_packages, check_local_tools, check_operator_access,
+    plan_failure,
 };
 
 use crate::cli::args::global::GlobalArgs;
@@ -104,6 +105,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let input = run.session.plan_input(&observed);
     let checks = planner::host_checks(input).map_err(plan_failure);
     let connections = check_connections(&run.session, input, |_| true).await;
+    let access = check_operator_access(&run.session, input).await;
     let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
     let certificates = check_certificates(&run.session, &observed);
     let tools = check_local_tools(&run.session, input).await;
@@ -118,6 +120,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let mut checks = checks?;
     checks.extend(boards);
     checks.extend(connections?);
+    checks.extend(access);
     checks.extend(packages);
     checks.extend(certificates);
     checks.extend(tools?);
