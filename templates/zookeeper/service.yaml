@@ -62,7 +62,7 @@ warns:
     help: "write `admin.serverPort` with a free port too"
 tools:
   - name: zkCli.sh
-    command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -cp '{{ paths.home }}/lib/*:{{ paths.config }}' org.apache.zookeeper.ZooKeeperMain"
+    command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -cp '{{ paths.home }}/lib/*:{{ paths.config }}/tools' org.apache.zookeeper.ZooKeeperMain"
 profile:
   env: { ZOOKEEPER_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]
@@ -101,6 +101,8 @@ roles:
       - { template: files/zoo.cfg.j2, path: "{{ paths.config }}/zoo.cfg" }
       - { template: files/logback.xml.j2, path: "{{ paths.config ~ '/logback.xml' if release.log == 'logback.xml' else '' }}" }
       - { template: files/log4j.properties.j2, path: "{{ paths.config ~ '/log4j.properties' if release.log == 'log4j.properties' else '' }}" }
+      - { template: files/tools-logback.xml.j2, path: "{{ paths.config ~ '/tools/logback.xml' if release.log == 'logback.xml' else '' }}", on_change: nothing }
+      - { template: files/tools-log4j.properties.j2, path: "{{ paths.config ~ '/tools/log4j.properties' if release.log == 'log4j.properties' else '' }}", on_change: nothing }
       - { template: files/session.sh.j2, path: "{{ paths.config }}/session.sh", on_change: nothing }
       - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
       - { template: programs/backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }

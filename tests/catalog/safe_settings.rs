@@ -297,7 +297,7 @@ fn a_host_gets_exactly_the_distribution_packages_that_it_lacks() {
     assert_eq!(
         installed,
         ["postgresql-17", "patroni"].map(|name| format!(
-            "distribution package {name}, without starting postgresql.service, patroni.service"
+            "distribution package {name} (without starting postgresql.service, patroni.service)"
         ))
     );
 }

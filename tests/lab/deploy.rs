@@ -33,6 +33,10 @@ pub fn a_first_deploy_is_verified_and_a_second_changes_nothing(lab: &mut Lab) {
     assert_eq!(starts, lab.unit_start_times(), "no unit may be restarted");
     assert_eq!(files, list_all_managed_files(lab), "no file may be touched");
 
+    let listed = lab.on("pi1", "su - pw -c 'zkCli.sh ls /' 2>&1");
+    assert!(listed.ends_with("zookeeper]\n"), "{listed}");
+    assert!(!listed.contains("ERROR"), "{listed}");
+
     assert_roles_and_health(&cli);
     cli.run(&["verify", path_str(&inventory)])
         .assert_success()

@@ -533,7 +533,7 @@ impl fmt::Display for Step {
                 write!(f, "distribution package {package}")?;
                 match quiet.as_slice() {
                     [] => Ok(()),
-                    units => write!(f, ", without starting {}", units.join(", ")),
+                    units => write!(f, " (without starting {})", units.join(", ")),
                 }
             }
             Self::Link { path, to, .. } => write!(f, "link {path} to {to}"),

@@ -243,6 +243,9 @@ pub fn placement_problem(
             String::new()
         };
         let help = match amount {
+            RolePlacement::Count(_) if more.is_empty() => {
+                format!("write {less}, or add a host and write {}", n + 1)
+            }
             RolePlacement::Count(_) => format!("write {less}{more}"),
             RolePlacement::Hosts(_) => format!("list {less}{more} hosts"),
         };

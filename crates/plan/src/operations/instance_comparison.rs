@@ -267,9 +267,9 @@ impl RoleContext<'_> {
 impl InstanceComparison {
     /// Adds the step that writes a file if it differs, and its name as a reason.
     fn add_file(&mut self, facts: &HostFacts, file: &DesiredFile, owner: Option<&String>) {
-        if self.steps.add_file(facts, file, owner) {
-            let name = file.path.rsplit('/').next().unwrap_or_default();
-            self.because.push(name.to_owned());
+        let name = file.path.rsplit('/').next().unwrap_or_default().to_owned();
+        if self.steps.add_file(facts, file, owner) && !self.because.contains(&name) {
+            self.because.push(name);
         }
     }
 }

@@ -279,7 +279,10 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             .iter()
             .map(ToString::to_string)
             .collect();
-        out.write_lines(&newer).map_err(output_error)?;
+        // They would distract from what is wrong, and no upgrade begins before that is mended.
+        if healthy {
+            out.write_lines(&newer).map_err(output_error)?;
+        }
         if let Some(advice) = dead_card_advice(&observed) {
             out.write_wrapped(&advice).map_err(output_error)?;
         }
