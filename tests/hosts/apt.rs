@@ -160,6 +160,8 @@ impl Chroot {
         let mut command = Command::new("unshare");
         command
             .args(["--net", "--mount", "sh", "-c", &inside])
+            // That folder is not in the chroot, and the scripts of packages call `mktemp`.
+            .env_remove("TMPDIR")
             .stdin(Stdio::null());
         run_with_timeout(&mut command, 500).assert_success().stdout
     }
