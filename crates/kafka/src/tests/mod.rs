@@ -15,6 +15,7 @@ mod outage;
 mod probe;
 mod recorded_moves;
 mod routing;
+mod slow_controller;
 mod topics;
 mod unclean;
 

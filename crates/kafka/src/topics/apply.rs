@@ -1,6 +1,7 @@
 //! Makes the changes of topics.
 
 use kafka_protocol::ResponseError;
+use tracing::debug;
 
 use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 
@@ -59,6 +60,9 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
             match client.create_topics(&[new_topic(spec)]).await {
                 // A busy controller goes on creating it.
                 Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => {}
+                Err(error @ BrokerError::Timeout { api, .. }) if api == "CreateTopics" => {
+                    debug!(%error, "waiting for the topic all the same");
+                }
                 created => created?,
             }
             wait_for_topic(client, &spec.name, spec.partitions).await
@@ -83,6 +87,19 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
 /// Creates a topic, or corrects the existing one; fails if it has too many partitions or another
 /// replication factor.
 async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
+    match apply_differences(client, spec).await {
+        // Brokers that have just started list their topics only once the controller has told them.
+        Err(error) if error.is_refused_only_with(&[ResponseError::TopicAlreadyExists]) => {
+            if let Err(error) = wait_for_topic(client, &spec.name, spec.partitions).await {
+                debug!(%error, "the topic may have another number of partitions");
+            }
+            apply_differences(client, spec).await
+        }
+        done => done,
+    }
+}
+
+async fn apply_differences(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
     for finding in find_differences(client, std::slice::from_ref(spec)).await? {
         match finding {
             TopicFinding::Change(change) => Box::pin(apply_topic_change(client, &change)).await?,
