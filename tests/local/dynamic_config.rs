@@ -2,6 +2,7 @@
 //! configuration file.
 
 use crate::support::cli::{Cli, path_str};
+use crate::support::dashboard::wait_for;
 
 use super::{
     CURRENT_VERSIONS, DestroyOnDrop, OTHER_VERSIONS, Versions, first_address, read_pid_files,
@@ -70,6 +71,12 @@ fn override_settings_by_hand(brokers: &Brokers<'_>) {
         run_tool(brokers.cli, &line);
     };
     set_overrides("num.io.threads=11,background.threads=5");
+    // With KRaft, the controller answers before the broker has the change.
+    wait_for("the broker has the overrides", 60, || {
+        let overrides = brokers.read_overrides(2);
+        let has_them = overrides.contains("num.io.threads=11");
+        has_them.then_some(()).ok_or(overrides)
+    });
 
     let planned = brokers.cli.run(&["plan", "--check"]).assert_code(10);
     planned.assert_contains(&["@n2: num.io.threads 11 -> 6"]);

@@ -60,8 +60,12 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
             match client.create_topics(&[new_topic(spec)]).await {
                 // A busy controller goes on creating it.
                 Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => {}
-                Err(error @ BrokerError::Timeout { api, .. }) if api == "CreateTopics" => {
-                    debug!(%error, "waiting for the topic all the same");
+                Err(BrokerError::Timeout {
+                    addr,
+                    api: "CreateTopics",
+                    ..
+                }) => {
+                    debug!(addr, "no answer; waiting for the topic all the same");
                 }
                 created => created?,
             }
