@@ -38,6 +38,32 @@ pub fn a_stale_or_damaged_archive_only_costs_time(lab: &mut Lab) {
     cli.assert_up_to_date(&inventory);
 }
 
+pub fn a_stop_does_not_wait_for_the_archive(lab: &mut Lab) {
+    let cli = Cli::new();
+    lab.use_default_cluster(&cli);
+    lab.mark_changed();
+    let host = HOSTS[0];
+    lab.on(
+        host,
+        &format!("systemctl stop kafka-broker; rm -f {STEM}.stamp; systemctl start kafka-broker"),
+    );
+
+    // With that much memory, Java has set up its signals and is loading the classes.
+    let is_dumping = "[ \"$(ps -o rss= -p \"$(pgrep -u kafka -f Xshare:dump)\")\" -gt 60000 ]";
+    let stop = format!(
+        "for _ in $(seq 200); do
+           if {is_dumping}; then exec systemctl stop kafka-broker; fi; sleep 0.1
+         done; exit 1"
+    );
+    wait_for("the making of the class archive", 300, || {
+        let output = lab.try_on(host, &stop);
+        (output.code == Some(0)).then_some(()).ok_or(output.stderr)
+    });
+
+    let archive = lab.try_on(host, &format!("ls {STEM}.jsa"));
+    assert_eq!(archive.stdout, "", "the archive was finished first");
+}
+
 fn wait_for_archives(lab: &Lab) {
     for host in HOSTS {
         wait_for(&format!("the class archive on {host}"), 300, || {

@@ -111,6 +111,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     dashboard::the_console_manages_a_topic_and_a_group,
     dashboard::actions_scale_rebalance_and_replace,
     roll::brokers_restart_one_at_a_time_and_the_controller_last,
+    class_archive::a_stop_does_not_wait_for_the_archive,
     class_archive::a_stale_or_damaged_archive_only_costs_time,
     host_faults::a_bad_setting_stops_the_roll_at_the_first_broker,
     lost_data::nothing_starts_on_an_empty_data_folder_by_itself,
