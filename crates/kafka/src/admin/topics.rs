@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
     BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     UnregisterBrokerRequest,
 };
+use tracing::debug;
 
 use super::client::KafkaClient;
 use super::metadata::ClusterMetadata;
@@ -39,7 +40,8 @@ pub struct NewTopic {
 }
 
 impl KafkaClient {
-    /// Creates topics.
+    /// Requests the creation of topics. The caller must wait for them: a timeout is no error here,
+    /// since a busy controller goes on creating them.
     ///
     /// # Errors
     /// [`BrokerError::Refused`] lists all topics that the cluster refuses. The others are created.
@@ -51,7 +53,7 @@ impl KafkaClient {
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(to_creatable_topic).collect())
             .with_timeout_ms(self.change_timeout_ms());
-        self.send_to_controller(&request, i16::MAX, |answer| {
+        let sent = self.send_to_controller(&request, i16::MAX, |answer| {
             check_refusals(answer.topics.iter().map(|t| {
                 BrokerRefusal::from_code(
                     describe_topic(&t.name),
@@ -59,8 +61,20 @@ impl KafkaClient {
                     t.error_message.as_deref(),
                 )
             }))
-        })
-        .await
+        });
+
+        match sent.await {
+            Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => Ok(()),
+            Err(BrokerError::Timeout {
+                addr,
+                api: "CreateTopics",
+                ..
+            }) => {
+                debug!(addr, "no answer; the topics may be created all the same");
+                Ok(())
+            }
+            answered => answered,
+        }
     }
 
     /// Requests the deletion of topics by name, without waiting until the brokers have removed

@@ -277,12 +277,24 @@ async fn a_cluster_whose_offsets_topic_is_broken_is_not_good() {
 #[tokio::test]
 async fn the_topic_is_deleted_though_making_it_seemed_to_fail() {
     let (client, deleted) = with_codes(Codes {
-        topic: 7,
+        topic: ResponseError::UnknownServerError.code(),
         ..Codes::default()
     });
     let error = run_message_probe(&client, &HalfDeaf, SOON)
         .await
         .unwrap_err();
-    assert!(error.to_string().contains("REQUEST_TIMED_OUT"), "{error}");
+    assert!(error.to_string().contains("UNKNOWN_SERVER"), "{error}");
     assert_eq!(*deleted.lock().unwrap(), ["group", "topic"]);
+}
+
+#[tokio::test]
+async fn the_probe_goes_on_if_its_topic_appears_after_a_timeout() {
+    let (client, _) = with_codes(Codes {
+        topic: ResponseError::RequestTimedOut.code(),
+        ..Codes::default()
+    });
+    let report = run_message_probe(&client, &HalfDeaf, Duration::from_millis(20))
+        .await
+        .unwrap();
+    assert!(report.brokers[&1].is_ok());
 }

@@ -57,18 +57,7 @@ pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) ->
 async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
     match change {
         TopicChange::Create(spec) => {
-            match client.create_topics(&[new_topic(spec)]).await {
-                // A busy controller goes on creating it.
-                Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => {}
-                Err(BrokerError::Timeout {
-                    addr,
-                    api: "CreateTopics",
-                    ..
-                }) => {
-                    debug!(addr, "no answer; waiting for the topic all the same");
-                }
-                created => created?,
-            }
+            client.create_topics(&[new_topic(spec)]).await?;
             wait_for_topic(client, &spec.name, spec.partitions).await
         }
         TopicChange::Ensure(spec) => ensure_topic(client, spec).await,
