@@ -106,6 +106,8 @@ roles:
       # It waits for its tasks. After a minute without its heartbeat, another scheduler starts them again anyway.
       stops_own_children: true
       stop_within: 60
+      # The process of a task forbids tracing, which would hide it from the worker that has started it.
+      sees_all_processes: true
       ready_within: 900
     ready: &scheduler_ready [&beats { http: { port: health, path: /health } }]
     restart: { before: [{ others: *beats }], unhealthy_first: { healthy: *scheduler_ready } }

@@ -430,6 +430,10 @@ pub struct ProcessSpec {
     /// their child processes themselves.
     #[serde(default)]
     pub stops_own_children: bool,
+    /// Whether it sees all processes in `/proc`, for services that look there for children which
+    /// forbid tracing (`PR_SET_DUMPABLE`). Otherwise it sees only those that it may trace.
+    #[serde(default)]
+    pub sees_all_processes: bool,
     /// Whether it is also started again after exit code 0, for services that end that way
     /// when they lose an election.
     #[serde(default)]

@@ -1,6 +1,7 @@
 //! Every service behind the firewall, in its hardened unit and with its login, in two halves.
 
 use crate::support::cli::{Cli, run_with_timeout};
+use crate::support::dashboard::wait_for;
 use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 
@@ -45,6 +46,23 @@ apps:
   clock: { from: ./site, run: sleep infinity, runs: one, on: [pi3] }
 ";
 
+const DAG: &str = r#"
+from datetime import datetime, timedelta
+
+from airflow.providers.postgres.hooks.postgres import PostgresHook
+from airflow.sdk import dag, task
+
+@dag(schedule="@once", start_date=datetime(2025, 1, 1))
+def question():
+    @task(retries=10, retry_delay=timedelta(seconds=20))
+    def ask():
+        print("the answer is", PostgresHook("postgresql").get_first("select 6 * 7")[0])
+
+    ask()
+
+question()
+"#;
+
 pub fn engines_refuse_strangers_and_other_sites(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(PACKAGES);
     let cli = Cli::new();
@@ -87,9 +105,10 @@ pub fn engines_refuse_strangers_and_other_sites(lab: &mut Lab) {
 pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(PACKAGES);
     let cli = Cli::new();
-    let files = "mkdir site dags; echo hello >site/index.html; echo '# none' >dags/none.py
+    let files = "mkdir site dags; echo hello >site/index.html
         umask 077; echo 'passwords: { telegraf: telegraf-password }' >lab.secrets.yaml";
     run_with_timeout(&mut cli.shell(files), 10).assert_success();
+    cli.write("dags/question.py", DAG);
     cli.write_inventory(&inventory(3, STORES));
     run(&cli, "deploy --patience 3");
     run(&cli, "security status").assert_contains(&[
@@ -120,6 +139,12 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     let take_over = "from kazoo.client import KazooClient as K; k = K(); k.start(); k.delete('/patroni/lab/leader')";
     lab.try_on("pi1", &format!("python3 -c \"{take_over}\""))
         .assert_contains(&["NoAuthError"]);
+
+    // Airflow passes all its checks even if its unit lets no task start.
+    wait_for("the answer of Airflow's task", 300, || {
+        let found = lab.try_on("pi1", "grep -r 'the answer is 42' /var/log/airflow/tasks");
+        (found.code == Some(0)).then_some(()).ok_or(found.stderr)
+    });
     run(&cli, "backup --to backups");
 }
 

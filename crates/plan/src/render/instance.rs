@@ -263,7 +263,7 @@ impl RenderContext<'_> {
             "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "always_restart": role.run.always_restart, "has_java_launcher": java_launcher.is_some(),
-            "is_monitor": role.monitor.is_some(),
+            "is_monitor": role.monitor.is_some(), "sees_all_processes": role.run.sees_all_processes,
             "app_memory_mb": self.cluster.apps.get(&member.id.service).map(|app| app.memory_mb),
             "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),
             "nofile": role.run.open_files, "stop_within": role.run.stop_within,
