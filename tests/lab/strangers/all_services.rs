@@ -120,7 +120,8 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     assert_units_are_hardened(lab);
     assert_reachable(lab, "pi1", &[22, 80]);
     assert_reachable(lab, "pi2", &[22]);
-    assert_reachable(lab, "pi3", &[22, 8001]);
+    // Both belong to the app `site`: on the second it tells HAProxy whether it is stopping.
+    assert_reachable(lab, "pi3", &[22, 8001, 28001]);
     lab.on("pi1", "ip address show host0 | grep 10.77.0.100/");
 
     let query = "'http://10.77.0.1:8086/query?db=seen&q=SELECT+n+FROM+points'";
