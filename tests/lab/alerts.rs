@@ -173,10 +173,12 @@ pub fn each_alert_fires_and_ends_on_a_real_fault(lab: &mut Lab) {
     let load = RunningCommand::start(
         &mut cli.sdtd(&["produce", "safe", "--sample", "clicks", "--rate", "20"]),
     );
+    // 75 MB are 13 % of the disk, and enough for the broker's class archive, which may come later.
     lab.on(
         "pi3",
-        "fallocate -l 520M /var/lib/kafka/filler; echo '# by hand' >>/etc/kafka/log4j.properties",
+        "cd /var/lib/kafka && fallocate -l $(($(df -m --output=avail . | tail -n 1) - 75))M filler",
     );
+    lab.on("pi3", "echo '# by hand' >>/etc/kafka/log4j.properties");
     lab.run(&["cpu", "pi1", "20"]);
     lab.on("pi1", "systemd-run --unit=busy sh -c 'while :; do :; done'");
     let trends = [
