@@ -237,8 +237,11 @@ impl BatchReader {
         let header = RecordBatchDecoder::decode_batch_info(&mut batch.clone())?
             .pop()
             .context("they have a format from before Kafka 0.11")?;
-        let next_offset =
-            header.min_offset + i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1;
+        let offset_at = |delta| {
+            let offset = header.min_offset.checked_add(delta);
+            offset.context("an offset is out of range")
+        };
+        let next_offset = offset_at(i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1)?;
 
         let begun = self
             .aborted
@@ -277,7 +280,7 @@ impl BatchReader {
             }
             decoded.messages.push(StoredMessage {
                 partition: self.partition,
-                offset: header.min_offset + offset_delta,
+                offset: offset_at(offset_delta)?,
                 content,
             });
         }
@@ -372,6 +375,15 @@ mod tests {
             let read = read.iter().map(|message| &message.content);
             assert!(read.eq(messages.iter().map(|message| &message.content)));
         }
+    }
+
+    #[test]
+    fn an_offset_that_overflows_is_an_error() {
+        // The checksum does not cover the first offset.
+        let mut batch = encode_message(b"x").unwrap().to_vec();
+        batch[..8].copy_from_slice(&i64::MAX.to_be_bytes());
+        let read = BatchReader::new(0, batch.into(), Vec::new()).read_batch();
+        assert_eq!(read.err().unwrap().to_string(), "an offset is out of range");
     }
 
     #[test]
