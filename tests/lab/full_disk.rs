@@ -65,10 +65,22 @@ pub fn a_full_disk_stops_only_its_own_host(lab: &mut Lab) {
 }
 
 /// Runs a deploy, and fills the small disk while the last package is uploaded.
-fn deploy_while_disk_fills(lab: &Lab, cli: &Cli, mib: u64) -> CommandOutput {
+fn deploy_while_disk_fills(lab: &mut Lab, cli: &Cli, mib: u64) -> CommandOutput {
     let already_uploaded = lab.bytes_uploaded(SMALL_DISK_HOST);
     let mut running = start_deploy(cli, &cli.path("inventory.yaml"));
     let java = "test -e /opt/sdtd/store/java-*";
+
+    // Kafka arrives while Java is unpacked. On a busy machine it would be complete before Java is.
+    if lab.try_on(SMALL_DISK_HOST, java).code != Some(0) {
+        let parts = ["batch-started", "install java", SMALL_DISK_HOST];
+        let starts_unpacking = |event: &str| parts.iter().all(|part| event.contains(part));
+        while !running.stdout_so_far().lines().any(starts_unpacking) {
+            assert!(!running.has_exited(), "{}", running.stdout_so_far());
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        lab.run(&["limit", SMALL_DISK_HOST, "4"]);
+    }
+
     running.wait_until("the last package is being uploaded", || {
         lab.try_on(SMALL_DISK_HOST, java).code == Some(0)
             && lab.bytes_uploaded(SMALL_DISK_HOST) > already_uploaded
@@ -79,6 +91,7 @@ fn deploy_while_disk_fills(lab: &Lab, cli: &Cli, mib: u64) -> CommandOutput {
          fallocate -l $(($4 - {mib} * 1024 + part / 1024))k filler"
     );
     lab.on(SMALL_DISK_HOST, &script);
+    lab.run(&["limit", SMALL_DISK_HOST, "40"]);
     running.wait(180)
 }
 
