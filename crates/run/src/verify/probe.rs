@@ -482,11 +482,11 @@ fn check_http_response(response: &HttpResponse, status: u16, pattern: Option<&st
     }
     match pattern {
         None => ProbeAnswer::Yes(None),
-        Some(pattern) => {
-            let mismatch_answer =
-                || ProbeAnswer::NotYet(format!("its answer does not match `{pattern}`"));
-            match_pattern(body, pattern).unwrap_or_else(mismatch_answer)
-        }
+        Some(pattern) => match_pattern(body, pattern).unwrap_or_else(|| {
+            ProbeAnswer::NotYet(format!(
+                "it answers, but does not say that it is ready (sdtd looks for `{pattern}`)"
+            ))
+        }),
     }
 }
 
