@@ -47,6 +47,9 @@ sub exchange {
 
 sub open_session {
     if ($ENV{KEY_FILE}) {
+        # Perl's base has no TLS.
+        grep { -x "$_/openssl" } split /:/, $ENV{PATH}
+            or die "with `security`, this needs the program `openssl`: run `sudo apt-get install openssl` on this host\n";
         $tls_process = open2($from_server, $to_server, qw(openssl s_client -quiet -verify_quiet -verify_return_error -connect),
             $address, '-cert', $ENV{KEY_FILE}, '-CAfile', $ENV{TRUST_FILE});
     } else {
