@@ -228,7 +228,7 @@ pub fn every_page_shows_the_cluster(lab: &mut Lab) {
         lab.on("pi5", "systemctl kill -s CONT kafka-broker");
         cluster
             .browser
-            .wait_for_text(".marks", "kafka.broker@pi5 runs again", 20);
+            .wait_for_text("ol.marks", "kafka.broker@pi5 runs again", 20);
     })
 }
 
