@@ -6,8 +6,8 @@
 //!    forgets its end.
 //! 3. A dashboard is not willing while it starts, nor for a while after a failure, so the next one
 //!    tries.
-//! 4. One that reaches neither a peer nor the webhook is cut off itself, and is not willing until a
-//!    peer answers.
+//! 4. One that reaches no peer may be cut off itself, and would call them all dead as soon as its
+//!    link returns. So it is only willing a while after it has reached the webhook's server.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -54,17 +54,18 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
         .sender_state
         .send_replace(SenderState::load_from(&messages_file));
     let mut saved_count = dashboard.sender_state.borrow().count_messages();
-    let mut duty = AlertDuty {
-        tracker: AlertTracker::default(),
-        sender,
-        started: unix_time_seconds(),
-        paused_until: Instant::now() + PAUSE,
-        turn_began: Instant::now(),
-    };
+    let mut duty = AlertDuty::new(sender);
 
     loop {
         let state = dashboard.current_state();
         if let Some(connection) = &state.connection {
+            let is_alone = connection.peers.are_all_hosts_silent();
+            if let Err(cause) = duty.check_uplink(is_alone).await {
+                dashboard
+                    .sender_state
+                    .send_modify(|state| state.failure = Some(format!("{cause:#}")));
+            }
+
             let has_turn = duty.update_turn(&dashboard, &connection.peers);
             let open = dashboard.sender_state.borrow().list_open_alerts();
             match duty.find_next_alert_change(&state.snapshot, &open) {
@@ -95,16 +96,40 @@ struct AlertDuty {
     started: u64,
     paused_until: Instant,
     turn_began: Instant,
+    /// Whether it has reached the webhook's server since a peer last answered or a message failed.
+    has_uplink: bool,
 }
 
 impl AlertDuty {
+    fn new(sender: AlertSender) -> Self {
+        Self {
+            tracker: AlertTracker::default(),
+            sender,
+            started: unix_time_seconds(),
+            paused_until: Instant::now() + PAUSE,
+            turn_began: Instant::now(),
+            has_uplink: false,
+        }
+    }
+
+    /// Pauses a dashboard that reaches no peer, until it has reached the webhook's server.
+    ///
+    /// # Errors
+    /// If it tried that server in vain.
+    async fn check_uplink(&mut self, is_alone: bool) -> anyhow::Result<()> {
+        self.has_uplink &= is_alone;
+        if !is_alone || self.has_uplink {
+            return Ok(());
+        }
+        let result = self.sender.reach_webhook().await;
+        self.has_uplink = result.is_ok();
+        self.paused_until = Instant::now() + PAUSE;
+        result
+    }
+
     /// Exchanges state with the peers, and returns whether this dashboard may send now.
     fn update_turn(&mut self, dashboard: &Dashboard, peers: &PeerDashboards) -> bool {
         let now = Instant::now();
-        if peers.are_all_hosts_silent() && dashboard.sender_state.borrow().failure.is_some() {
-            self.paused_until = now + PAUSE;
-        }
-
         let is_willing = now >= self.paused_until;
         dashboard.sender_state.send_modify(|state| {
             state.is_willing = is_willing;
@@ -166,10 +191,48 @@ impl AlertDuty {
             Some(cause) => {
                 print_note(&format!("not sent, since {cause}: {text}"));
                 self.paused_until = Instant::now() + PAUSE;
+                self.has_uplink = false;
             }
         }
         dashboard
             .sender_state
             .send_modify(|state| state.failure = failure);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ends the pause, checks the uplink, and returns whether that began another pause.
+    async fn is_paused_by_check(duty: &mut AlertDuty, is_alone: bool) -> bool {
+        duty.paused_until = Instant::now();
+        let _ = duty.check_uplink(is_alone).await;
+        duty.paused_until > Instant::now()
+    }
+
+    #[tokio::test]
+    async fn a_dashboard_without_peers_pauses_until_after_it_has_reached_the_webhook() {
+        // Bound but not listening, the port refuses connections.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let url = format!("http://{}/secret", socket.local_addr().unwrap());
+        let mut duty = AlertDuty::new(AlertSender {
+            webhook: Some(url.parse().unwrap()),
+            command: None,
+            alert_after: None,
+        });
+        assert!(!is_paused_by_check(&mut duty, false).await);
+        assert!(is_paused_by_check(&mut duty, true).await);
+        assert!(is_paused_by_check(&mut duty, true).await);
+
+        // Any answer will do, also this server's 404.
+        let server = axum::serve(socket.listen(8).unwrap(), axum::Router::new());
+        tokio::spawn(server.into_future());
+        assert!(is_paused_by_check(&mut duty, true).await);
+        assert!(!is_paused_by_check(&mut duty, true).await);
+
+        assert!(!is_paused_by_check(&mut duty, false).await);
+        assert!(is_paused_by_check(&mut duty, true).await);
     }
 }

@@ -128,6 +128,19 @@ impl AlertSender {
         changes
     }
 
+    /// Tests whether the webhook's server answers at all, without sending it an alert.
+    ///
+    /// # Errors
+    /// With the cause, if it does not.
+    pub(crate) async fn reach_webhook(&self) -> anyhow::Result<()> {
+        if let Some(url) = &self.webhook {
+            let request = create_webhook_client()?.head(url.join("/")?);
+            let answer = request.send().await.map_err(reqwest::Error::without_url);
+            answer.context("the webhook failed")?;
+        }
+        Ok(())
+    }
+
     /// Posts a notification to the webhook, then runs the command. Each may take 30 seconds.
     pub(crate) async fn send(&self, notification: AlertNotification) -> AlertDelivery {
         let mut results = Vec::new();
@@ -179,12 +192,8 @@ pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Res
     Ok(())
 }
 
-/// Posts an alert as JSON, and follows no redirects. Errors do not show the address, which is a
-/// secret.
-async fn post_to_webhook(
-    url: &reqwest::Url,
-    notification: &AlertNotification,
-) -> anyhow::Result<()> {
+/// Creates an HTTP client that follows no redirects.
+fn create_webhook_client() -> reqwest::Result<reqwest::Client> {
     // This fails only if a provider is installed already, which works as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
     // A redirect would drop the body, and might lead to a login page that answers 200.
@@ -193,13 +202,20 @@ async fn post_to_webhook(
     let authorities = TLS_SERVER_ROOT_CERTS
         .iter()
         .filter_map(|der| reqwest::Certificate::from_der(der).ok());
-    let request = client
+    client
         .tls_certs_merge(authorities)
         .connect_timeout(DEADLINE / 6)
         .timeout(DEADLINE)
-        .build()?
-        .post(url.clone());
-    let request = request
+        .build()
+}
+
+/// Posts an alert as JSON. Errors do not show the address, which is a secret.
+async fn post_to_webhook(
+    url: &reqwest::Url,
+    notification: &AlertNotification,
+) -> anyhow::Result<()> {
+    let request = create_webhook_client()?
+        .post(url.clone())
         .header("content-type", "application/json")
         .body(serde_json::to_string(notification)?);
     let status = request

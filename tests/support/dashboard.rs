@@ -213,6 +213,10 @@ impl WebhookReceiver {
                 while !head.ends_with(b"\r\n\r\n") && reader.read_exact(&mut byte).is_ok() {
                     head.extend(byte);
                 }
+                if head.starts_with(b"HEAD / ") {
+                    let _ = (&stream).write_all(b"HTTP/1.1 204 No Content\r\n\r\n");
+                    continue;
+                }
                 let mut values =
                     serde_json::Deserializer::from_reader(reader).into_iter::<serde_json::Value>();
                 let Some(Ok(alert)) = values.next() else {
