@@ -1,7 +1,8 @@
 //! The client of producers, consumers and the collector, for which a frozen broker delays no other.
 //!
-//! Unlike a [`KafkaClient`], it takes the brokers' addresses from the inventory, not from the
-//! metadata. And it does not wait for one broker to time out before it asks the next.
+//! Unlike a [`KafkaClient`], it does not wait for one broker to time out before it asks the next. And
+//! it keeps the addresses of the inventory while they work. The metadata only tell it of brokers that
+//! were added since, or that have moved to another host.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -33,11 +34,27 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// For each partition, its end offset and the offset after its newest message at that time.
 pub(super) type MessageEnds = BTreeMap<TopicPartition, (i64, i64)>;
 
+/// Where a broker is asked.
+struct KnownBroker {
+    endpoint: BrokerEndpoint,
+    /// Whether the last request got no answer there.
+    is_silent: bool,
+}
+
+impl KnownBroker {
+    fn new(host: &str, port: u16) -> Self {
+        Self {
+            endpoint: BrokerEndpoint::new(host, port),
+            is_silent: false,
+        }
+    }
+}
+
 /// A client that asks one broker, or the first that answers. Clones share the connections.
 #[derive(Clone)]
 pub(crate) struct MessagingClient {
     pool: Arc<ConnectionPool>,
-    endpoints: Arc<BTreeMap<i32, BrokerEndpoint>>,
+    brokers: Arc<Mutex<BTreeMap<i32, KnownBroker>>>,
     /// Rotates the broker that is asked first, so that one with outdated metadata is not asked for
     /// ever.
     turn: Arc<AtomicUsize>,
@@ -53,12 +70,12 @@ impl MessagingClient {
     /// it first needs it.
     pub fn new(dialer: Arc<dyn Dialer>, brokers: &[BrokerAddress]) -> Self {
         let timeout = QUICK_REQUEST * dialer.patience();
-        let endpoints = brokers
+        let brokers = brokers
             .iter()
-            .map(|broker| (broker.id, BrokerEndpoint::new(&broker.address, broker.port)));
+            .map(|broker| (broker.id, KnownBroker::new(&broker.address, broker.port)));
         Self {
             pool: Arc::new(ConnectionPool::new(dialer, timeout)),
-            endpoints: Arc::new(endpoints.collect()),
+            brokers: Arc::new(Mutex::new(brokers.collect())),
             turn: Arc::default(),
             message_ends: Arc::default(),
             isolation_level: READ_UNCOMMITTED,
@@ -91,6 +108,19 @@ impl MessagingClient {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn lock_brokers(&self) -> MutexGuard<'_, BTreeMap<i32, KnownBroker>> {
+        self.brokers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn endpoint_of(&self, broker: i32) -> Result<BrokerEndpoint> {
+        let brokers = self.lock_brokers();
+        let known = brokers.get(&broker);
+        Ok(known
+            .ok_or(BrokerError::UnknownBroker(broker))?
+            .endpoint
+            .clone())
+    }
+
     /// Sends a request to one broker, in no version above `max_version`.
     pub async fn send_to_broker<R: KafkaRequest>(
         &self,
@@ -98,11 +128,12 @@ impl MessagingClient {
         request: &R,
         max_version: i16,
     ) -> Result<R::Response> {
-        let endpoint = self
-            .endpoints
-            .get(&broker)
-            .ok_or(BrokerError::UnknownBroker(broker))?;
-        self.pool.send(endpoint, request, max_version).await
+        let endpoint = self.endpoint_of(broker)?;
+        let sent = self.pool.send(&endpoint, request, max_version).await;
+        if let Some(known) = self.lock_brokers().get_mut(&broker) {
+            known.is_silent = sent.as_ref().is_err_and(BrokerError::is_transport_error);
+        }
+        sent
     }
 
     /// Calls `ask` for one more broker every 200 ms, and returns the first success.
@@ -113,8 +144,8 @@ impl MessagingClient {
         &self,
         ask: impl Fn(i32) -> F,
     ) -> Result<T> {
-        let first = self.turn.fetch_add(1, Ordering::Relaxed) % self.endpoints.len().max(1);
-        let mut brokers: Vec<i32> = self.endpoints.keys().copied().collect();
+        let mut brokers: Vec<i32> = self.lock_brokers().keys().copied().collect();
+        let first = self.turn.fetch_add(1, Ordering::Relaxed) % brokers.len().max(1);
         brokers.rotate_left(first);
 
         let mut attempts = FuturesUnordered::new();
@@ -139,9 +170,18 @@ impl MessagingClient {
     }
 
     /// Fetches the metadata of these topics, or of all, from the first broker that answers.
+    /// New and silent brokers are from now on asked at the addresses in it.
     pub async fn fetch_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
         let request = metadata_request(topics);
-        Ok(self.ask_any_broker(&request, i16::MAX).await?.into())
+        let metadata = ClusterMetadata::from(self.ask_any_broker(&request, i16::MAX).await?);
+
+        let mut brokers = self.lock_brokers();
+        for listed in &metadata.brokers {
+            if brokers.get(&listed.id).is_none_or(|known| known.is_silent) {
+                brokers.insert(listed.id, KnownBroker::new(&listed.host, listed.port));
+            }
+        }
+        Ok(metadata)
     }
 
     /// Finds a broker that answers, and returns a new client that has it as its bootstrap server.
@@ -154,7 +194,7 @@ impl MessagingClient {
             })
             .await?;
 
-        let bootstrap = vec![self.endpoints[&live].clone()];
+        let bootstrap = vec![self.endpoint_of(live)?];
         Ok(KafkaClient::new(self.pool.dialer(), bootstrap))
     }
 

@@ -1,19 +1,23 @@
-//! The producer against a broker that refuses its topic.
+//! The client of producers and consumers against brokers that refuse a topic, join, or move.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
 use kafka_protocol::messages::{ApiKey, MetadataResponse};
 
-use sdtd_driver::messaging::{BatchCompression, Messaging, ProducerOptions, QueuedMessage};
+use sdtd_driver::messaging::{
+    BatchCompression, BrokerAddress, Messaging, ProducerOptions, QueuedMessage,
+};
 use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 
 use super::driver::{call, service, view};
 use super::fake::{Fake, offers};
+use crate::admin::metadata_request;
 use crate::driver::KafkaDriver;
+use crate::messaging::client::MessagingClient;
 use crate::wire::topic_name;
 
 #[tokio::test]
@@ -46,4 +50,46 @@ async fn a_forbidden_topic_is_not_reported_as_unknown() {
     let result = client.produce(&options, input, &mut on_acknowledged).await;
     let problem = result.unwrap_err();
     assert_eq!(problem.code, Some(ErrorCode::ClientRefused), "{problem:?}");
+}
+
+#[tokio::test]
+async fn new_and_moved_brokers_are_found_and_working_addresses_are_kept() {
+    // The inventory has brokers 1 and 2 at ports 1 and 2. The metadata have 1 to 3 at 11 to 13.
+    let mut fake = Fake::new(|asked| {
+        let listed = (1..=3).map(|id| {
+            MetadataResponseBroker::default()
+                .with_node_id(id.into())
+                .with_port(10 + id)
+        });
+        let metadata = MetadataResponse::default()
+            .with_brokers(listed.collect())
+            .with_throttle_time_ms(asked.port.into());
+        Some(match asked.key {
+            ApiKey::ApiVersions => {
+                asked.answer(&offers(&[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)]))
+            }
+            _ => asked.answer(&metadata),
+        })
+    });
+    fake.down = vec![2];
+    let brokers = [1, 2].map(|id| BrokerAddress {
+        id: id.into(),
+        instance: format!("kafka.broker@pi{id}").parse().unwrap(),
+        address: "b".to_owned(),
+        port: id,
+    });
+    let client = MessagingClient::new(Arc::new(fake), &brokers);
+    let list_answering_ports = async || {
+        let mut ports = Vec::new();
+        for broker in 1..=3 {
+            let request = metadata_request(None);
+            let answer = client.send_to_broker(broker, &request, i16::MAX).await;
+            ports.push(answer.ok().map(|answer| answer.throttle_time_ms));
+        }
+        ports
+    };
+
+    assert_eq!(list_answering_ports().await, [Some(1), None, None]);
+    client.fetch_metadata(None).await.unwrap();
+    assert_eq!(list_answering_ports().await, [Some(1), Some(12), Some(13)]);
 }
