@@ -123,6 +123,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     destroy::destroy_leaves_nothing_behind,
     removed_host::a_host_that_left_the_inventory_is_drained,
     scale::a_cluster_grows_and_shrinks_under_load,
+    scale::produce_and_consume_find_a_new_broker,
     scale::zookeeper_shrinks_to_one_server_under_load,
     readme::deploy_status_and_scale_work_as_shown,
     examples::the_minimal_example_grows_and_survives_a_drill,

@@ -1,8 +1,10 @@
 //! A live cluster grows and shrinks while clients write and read.
 
+use std::io::Write as _;
 use std::path::PathBuf;
+use std::process::Stdio;
 
-use crate::support::cli::{Cli, path_str};
+use crate::support::cli::{Cli, RunningCommand, path_str};
 use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::Inventory;
@@ -32,6 +34,39 @@ pub fn zookeeper_shrinks_to_one_server_under_load(lab: &mut Lab) {
         scale_under_load(lab, &cli, &inventory, load, &args);
         cli.assert_up_to_date(&inventory);
     }
+}
+
+/// Both commands begin before the scale, so their inventory lacks the broker and its host.
+pub fn produce_and_consume_find_a_new_broker(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let services = "services:\n  zookeeper: { servers: [pi1] }\n  kafka: { brokers: 3 }\n\
+                    topics:\n  notes: { partitions: 4, replication: 1 }\n";
+    let inventory = cli.write_inventory(&Inventory::new().with_services(services));
+    cli.deploy(&inventory).assert_success();
+
+    let consume = ["consume", "notes", "-f", "--from", "start", "-n", "9"];
+    let consumer = RunningCommand::start(&mut cli.sdtd(&consume));
+    let mut producer = RunningCommand::start(cli.sdtd(&["produce", "notes"]).stdin(Stdio::piped()));
+    let mut input = producer.take_stdin();
+    // So long that each goes to the next partition.
+    let line = format!("{}\n", "x".repeat(20_000));
+    input.write_all(line.as_bytes()).unwrap();
+    producer.wait_until("a message is read", || !consumer.stdout_so_far().is_empty());
+
+    cli.run(&["scale", "--brokers", "4", "--yes"])
+        .assert_success();
+    let has_partition = |host: &&str| {
+        lab.try_on(host, "ls /var/lib/kafka/broker | grep -x 'notes-.'")
+            .code
+            == Some(0)
+    };
+    assert_eq!(HOSTS.into_iter().filter(has_partition).count(), 4);
+
+    input.write_all(line.repeat(8).as_bytes()).unwrap();
+    drop(input);
+    producer.wait(900).assert_success();
+    consumer.wait(900).assert_success();
 }
 
 /// Returns the operator's machine and its inventory, with three servers and three brokers.
