@@ -38,7 +38,9 @@ impl<'a> ClusterShell<'a> {
     }
 
     fn start(&self, script: &str) -> RunningCommand {
-        RunningCommand::start(&mut self.command(&format!("exec {script}")))
+        // A script's background jobs ignore SIGINT. A JVM that inherits this can't be interrupted.
+        let script = format!("exec env --default-signal=INT {script}");
+        RunningCommand::start(&mut self.command(&script))
     }
 
     fn output(&self, script: &str) -> String {
