@@ -2,7 +2,7 @@
 //! inventory.
 //!
 //! A change is shown and confirmed first. It is compared again under the cluster's lock, and
-//! refused if it is no longer what the user has seen.
+//! refused if it then needs more than the user has seen.
 
 mod elect;
 
@@ -425,7 +425,7 @@ async fn confirm_and_change_topics(
         let now = topics
             .compare_topics(service.driver_request(), &wanted, managed)
             .await;
-        check_same_changes(&changes, now)
+        check_no_new_changes(&changes, now)
             .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
         for change in &changes {
             service
@@ -442,13 +442,15 @@ async fn confirm_and_change_topics(
     Ok(())
 }
 
-/// Fails unless a second comparison has succeeded, and found the changes that were shown.
-fn check_same_changes<T: PartialEq>(
+/// Fails unless a second comparison has succeeded, and found only changes that were shown.
+///
+/// It may find fewer: the service continues by itself to move the replicas of an interrupted run.
+fn check_no_new_changes<T: PartialEq>(
     shown: &[T],
     compared: Result<Vec<T>, Problem>,
 ) -> Result<(), Problem> {
     let needed = compared?;
-    if needed.as_slice() == shown {
+    if needed.iter().all(|change| shown.contains(change)) {
         return Ok(());
     }
     let cause = "the topics have changed since the changes were shown; nothing was changed";
@@ -471,7 +473,7 @@ async fn confirm_and_delete_topics(
 
     run.change_service(observed, async || {
         let now = describe_deletions(service, names).await;
-        check_same_changes(&lines, now)
+        check_no_new_changes(&lines, now)
             .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
         Ok(topics
             .delete_topics(service.driver_request(), names)
@@ -538,9 +540,20 @@ mod tests {
     #[test]
     fn a_failed_second_comparison_stops_the_changes() {
         let none: &[ResourceChange] = &[];
-        assert_eq!(check_same_changes(none, Ok(Vec::new())), Ok(()));
+        assert_eq!(check_no_new_changes(none, Ok(Vec::new())), Ok(()));
         let problem = Problem::new(ErrorCode::TopicChangeRefused, "too many partitions");
-        assert_eq!(check_same_changes(none, Err(problem.clone())), Err(problem));
+        assert_eq!(
+            check_no_new_changes(none, Err(problem.clone())),
+            Err(problem)
+        );
+    }
+
+    #[test]
+    fn a_move_may_end_between_the_comparisons_but_no_change_may_appear() {
+        let shown = ["replicas 2 -> 3"];
+        assert_eq!(check_no_new_changes(&shown, Ok(Vec::new())), Ok(()));
+        let refusal = check_no_new_changes(&shown, Ok(vec!["replicas 4 -> 3"])).unwrap_err();
+        assert_eq!(refusal.code, Some(ErrorCode::PlanOutdated));
     }
 
     #[test]
