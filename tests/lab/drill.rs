@@ -80,6 +80,9 @@ pub fn drills_lose_no_message_and_leave_nothing_behind(lab: &mut Lab) {
     let good = drills.iter().filter(|drill| drill["ended"] == "good");
     for drill in good {
         assert_ne!(drill["evidence"], serde_json::json!([]), "{drill}");
+        let is_broker = drill["target"].to_string().contains("kafka.");
+        let led = drill["evidence"].to_string().contains("was the leader of");
+        assert!(is_broker || !led, "only brokers lead partitions: {drill}");
         let readings = drill["verdict"]["rounds"].as_array().map(Vec::len);
         assert_eq!(readings, Some(3), "each replica must be read once: {drill}");
     }

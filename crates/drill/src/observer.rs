@@ -154,7 +154,7 @@ impl<'a> TargetObserver<'a> {
         self.observations.before = drill_host.find_processes(units).await?;
         self.observations.was_open = self.is_target_port_open().await;
 
-        let target_id = broker_id(self.target);
+        let target_id = self.target_broker_id();
         let found = fetch_partitions(self.context, &self.peer_prober, self.topic).await;
         let is_led_by_target =
             |partition: &&PartitionInfo| target_id.is_some() && partition.leader == target_id;
@@ -303,10 +303,15 @@ impl<'a> TargetObserver<'a> {
         matches!(connected, Ok(Ok(_)))
     }
 
+    /// Returns `None` for a member of another service, whose number may be that of a broker too.
+    fn target_broker_id(&self) -> Option<i32> {
+        broker_id(self.target).filter(|_| self.target.id.service == self.context.service)
+    }
+
     /// Asks the peers for the partitions of the load's topic; `None` if the target has none, or
     /// nobody answers.
     async fn look_at_partitions(&self) -> Option<Vec<PartitionInfo>> {
-        broker_id(self.target).filter(|_| self.target.id.service == self.context.service)?;
+        self.target_broker_id()?;
         let partitions = fetch_partitions(self.context, &self.peer_prober, self.topic);
         match self.drill.expect.in_sync {
             Some(_) => partitions.await,

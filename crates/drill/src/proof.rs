@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use sdtd_model::text_for_people::count_noun;
+
 use super::drill_host::{UnitProcess, UnitProcesses};
 use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation};
 
@@ -177,8 +179,8 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
     }
 
     if observations.led > 0 {
-        let led = format!("it was the leader of {} partitions", observations.led);
-        proof.seen.push(led);
+        let led = count_noun(observations.led, "partition");
+        proof.seen.push(format!("it was the leader of {led}"));
     }
 
     match drill.expect.in_sync {
