@@ -173,6 +173,40 @@ fn finalizing_can_be_reverted_after_a_kill() {
 }
 
 #[test]
+fn voters_are_listed_with_the_ports_of_the_completed_phase() {
+    with_paused_time(async {
+        let mut simulator = Simulator::new();
+        for host in HOSTS {
+            simulator.edit_host(host, |state| state.time = unix_time_seconds().cast_signed());
+        }
+        let inventory = INVENTORY.replace(
+            "zookeeper: { servers: 3 }, kafka: {",
+            "kafka: { mode: kraft,",
+        );
+        simulator.inventory = format!("{inventory}security: off\n");
+        deploy(&mut simulator).await;
+        simulator.inventory = format!("{inventory}security: on\n");
+
+        for (action, ports) in [
+            (SecurityAction::FollowInventory, &[9093, 9394][..]),
+            (SecurityAction::FinalizePhase, &[9394]),
+        ] {
+            simulator.security = Some(action);
+            let plan = simulator.plan().await.unwrap().plan;
+            let mut waves = plan.waves.iter();
+            let completion = waves.find(|wave| wave.title.ends_with("complete the phase"));
+            let view = completion.unwrap().view.as_ref().unwrap();
+            let voter = view.find_instance(&"kafka.controller@a".parse().unwrap());
+            assert_eq!(
+                Vec::from_iter(voter.unwrap().ports.values().copied()),
+                ports
+            );
+            deploy(&mut simulator).await;
+        }
+    });
+}
+
+#[test]
 fn replacing_the_authority_is_finished_after_a_kill() {
     with_paused_time(async {
         let mut simulator = deploy_cluster("on").await;

@@ -123,6 +123,14 @@ fn find_directory_of_moved_voter(
     voter.directory.filter(|_| !is_complete)
 }
 
+/// Whether a voter's address may be updated by a request.
+///
+/// Since Kafka 4.1, the active controller crashes on a request that names itself
+/// (`UpdateVoterHandler`). It needs none: these versions list their own address when they start.
+fn can_be_updated(quorum: &ControllerQuorum, member: &InstanceView) -> bool {
+    node_id(member) != quorum.leader || member.version.starts_with("3.")
+}
+
 /// Whether the voters are fixed in the nodes' files (`controller.quorum.voters`), so that they
 /// can't change.
 /// Such voters have no directory IDs.
@@ -195,7 +203,7 @@ pub async fn apply_voter_change(
                 VoterChangeStep::Done => {
                     let ports = controller_listeners(member).map(|(_, port)| port);
                     match find_directory_of_moved_voter(&quorum, member, ports)
-                        .filter(|_| goal == VoteGoal::Voter)
+                        .filter(|_| goal == VoteGoal::Voter && can_be_updated(&quorum, member))
                     {
                         None => return Ok(()),
                         Some(directory) => {
@@ -516,9 +524,9 @@ mod tests {
         );
     }
 
-    #[test]
-    fn a_voter_with_a_new_address_is_found() {
-        let member = |address: &str| InstanceView {
+    /// Controller 2 at this address.
+    fn member(address: &str) -> InstanceView {
+        InstanceView {
             tls_ports: BTreeMap::new(),
             id: "x.y@h".parse().unwrap(),
             number: Some(2),
@@ -532,7 +540,30 @@ mod tests {
             log: String::new(),
             hooks: String::new(),
             env: BTreeMap::new(),
-        };
+        }
+    }
+
+    #[test]
+    fn the_active_controller_of_kafka_4_is_never_asked_to_update_itself() {
+        let mut quorum = quorum(&[(1, 1, 10_000), (2, 2, 9_900)], &[]);
+        for (leader, version, is_asked) in
+            [(1, "4.1.1", true), (2, "4.1.1", false), (2, "3.9.1", true)]
+        {
+            quorum.leader = Some(leader);
+            let voter = InstanceView {
+                version: version.to_owned(),
+                ..member("a")
+            };
+            assert_eq!(
+                can_be_updated(&quorum, &voter),
+                is_asked,
+                "{leader} {version}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_voter_with_a_new_address_is_found() {
         let mut quorum = quorum(&[(1, 1, 10_000), (2, 2, 9_900)], &[]);
         assert_eq!(
             find_directory_of_moved_voter(&quorum, &member("b"), [9093]),

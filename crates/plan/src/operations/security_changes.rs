@@ -146,10 +146,9 @@ pub(crate) fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOper
 
     for Operation { kind, wave, .. } in &mut found.operations {
         wave.title = format!("{title}: {}", wave.title);
-        wave.view = Some(Arc::clone(if kind.section() == PlanSection::Cluster {
-            &after
-        } else {
-            &during
-        }));
+        let all_have_restarted =
+            *kind == OperationKind::CompleteSecurityPhase || kind.section() == PlanSection::Cluster;
+        let view = if all_have_restarted { &after } else { &during };
+        wave.view = Some(Arc::clone(view));
     }
 }
