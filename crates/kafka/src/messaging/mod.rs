@@ -16,11 +16,13 @@ mod record_codec;
 mod requests;
 pub(crate) mod single_message;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kafka_protocol::messages::MetadataResponse;
 use tokio::sync::mpsc;
 
 use sdtd_driver::messaging::{
@@ -49,6 +51,8 @@ use log_tail::LeaderLog;
 const TOPIC_CREATION: Duration = Duration::from_secs(60);
 /// How long to wait for a broker that is taking over groups from another.
 const COORDINATOR_LOAD: Duration = Duration::from_secs(3);
+/// The bit of the operation READ, whose code is 3, among a topic's authorized operations.
+const MAY_READ: i32 = 1 << 3;
 
 impl Messaging for KafkaDriver {
     fn list_brokers(&self, request: DriverRequest<'_>) -> Vec<BrokerAddress> {
@@ -66,6 +70,17 @@ impl Messaging for KafkaDriver {
     ) -> Arc<dyn MessageClient> {
         Arc::new(MessagingClient::new(dialer, brokers))
     }
+}
+
+/// Returns the topics that are not internal, and that the client may read (KIP-430).
+///
+/// Brokers log each fetch that they refuse, and `status` would report the client for it.
+fn readable_topics_of_users(response: &MetadataResponse) -> BTreeSet<String> {
+    let topics = response.topics.iter();
+    topics
+        .filter(|topic| !topic.is_internal && topic.topic_authorized_operations & MAY_READ != 0)
+        .filter_map(|topic| Some(topic.name.as_ref()?.to_string()))
+        .collect()
 }
 
 /// Returns the ID and client address of an instance; `None` if it is not a broker.
@@ -86,9 +101,10 @@ impl MessageClient for MessagingClient {
     }
 
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {
-        let request = metadata_request(None);
-        let metadata =
-            ClusterMetadata::from(self.send_to_broker(broker, &request, i16::MAX).await?);
+        let request = metadata_request(None).with_include_topic_authorized_operations(true);
+        let response = self.send_to_broker(broker, &request, i16::MAX).await?;
+        let readable = readable_topics_of_users(&response);
+        let metadata = ClusterMetadata::from(response);
         let led: Vec<TopicPartition> = metadata
             .partitions()
             .filter(|(_, partition)| partition.leader == Some(broker))
@@ -102,9 +118,8 @@ impl MessageClient for MessagingClient {
         .await?;
         let offsets = self.fetch_offset_ranges(broker, &led).await?;
 
-        let internal: Vec<&TopicInfo> = topics.iter().filter(|topic| topic.internal).collect();
         let mut of_users = offsets.clone();
-        of_users.retain(|id, _| internal.iter().all(|topic| topic.name != id.topic));
+        of_users.retain(|id, _| readable.contains(&id.topic));
         Ok(BrokerSample {
             message_ends: self.find_message_ends(broker, &of_users).await,
             topics,
