@@ -66,8 +66,11 @@ def greet_cassandra_server(connection, stream):
 
 
 def get_page(connection, stream):
-    connection.sendall(b"GET / HTTP/1.0\r\nHost: stranger\r\n\r\n")
-    return stream.read(12).startswith(b"HTTP/1.")
+    """A demand for a password is no way in. Nor is a redirect to HTTPS, which is tried by itself."""
+    host, port = connection.getpeername()
+    connection.sendall(f"GET / HTTP/1.0\r\nHost: {host}:{port}\r\n\r\n".encode())
+    status_line = stream.read(12)
+    return status_line.startswith(b"HTTP/1.") and not status_line.endswith((b"307", b"401"))
 
 
 PROTOCOLS = {
