@@ -1,5 +1,6 @@
-//! A KRaft cluster is deployed and rolled, and one host loses the data of its controller and
-//! broker.
+//! KRaft clusters lose their active controller: its data, or its whole host.
+
+use std::time::Duration;
 
 use crate::support::cli::{Cli, path_str};
 use crate::support::lab::Lab;
@@ -73,4 +74,29 @@ pub fn a_kraft_cluster_is_rolled_and_survives_a_lost_host(lab: &mut Lab) {
     }
 
     cli.run(&["destroy", path, "--yes"]).assert_success();
+}
+
+/// A cut link, like a power cut, closes no connection. So the broker forwards its next request to
+/// the controller that is gone.
+pub fn a_topic_is_changed_after_the_active_controller_has_vanished(lab: &mut Lab) {
+    const ELECTION: Duration = Duration::from_secs(15);
+
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let path = cli.write_inventory(&Inventory::new().with_services(
+        "services:\n  kafka: { version: 4.1.1, controllers: [pi1, pi2, pi3], brokers: [pi4] }\n",
+    ));
+    cli.deploy(&path).assert_success();
+    cli.run(&["topics", "create", "tries", "--partitions", "1", "--yes"])
+        .assert_success();
+
+    let leader = find_active_controller(&cli, path_str(&path));
+    lab.run(&["cut", &leader]);
+    std::thread::sleep(ELECTION);
+    cli.run(&["topics", "alter", "tries", "--partitions", "2", "--yes"])
+        .assert_success();
+    cli.run(&["topics", "describe", "tries"])
+        .assert_success()
+        .assert_contains(&["tries: 2 partitions"]);
+    lab.run(&["join", &leader]);
 }

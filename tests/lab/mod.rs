@@ -86,6 +86,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     bench::bench_names_each_prepared_bottleneck,
     package_relay::a_package_is_sent_once_despite_faults,
     kraft::a_kraft_cluster_is_rolled_and_survives_a_lost_host,
+    kraft::a_topic_is_changed_after_the_active_controller_has_vanished,
     kraft_changes::controllers_are_added_and_removed_under_load,
     address_change::kraft_3_follows_a_new_address,
     address_change::kraft_4_follows_a_new_address,

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsResponse, DescribeQuorumRequest, MetadataRequest, MetadataResponse,
-    TopicName,
+    ApiKey, ApiVersionsResponse, DeleteTopicsRequest, DescribeQuorumRequest, MetadataRequest,
+    MetadataResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::fake::{Asked, Fake, SOON, framed, offers};
-use crate::wire::BrokerError;
+use crate::wire::{BrokerError, KafkaRequest};
 
 const OFFERED: &[(ApiKey, i16)] = &[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)];
 
@@ -151,6 +151,33 @@ async fn a_stream_cut_off_anywhere_is_an_error() {
             crate::wire::BrokerConnection::over_stream("b:1".to_owned(), stream, limit).await;
         assert!(matches!(opened, Err(BrokerError::Timeout { .. })), "{cut}");
     }
+}
+
+/// Returns how long a request is waited for at a broker that only says which ones it knows.
+async fn time_until_timeout(known: &'static [(ApiKey, i16)], request: &impl KafkaRequest) -> u64 {
+    let fake = Fake::new(|asked| match asked.key {
+        ApiKey::ApiVersions => Some(asked.answer(&offers(known))),
+        _ => Some(Vec::new()),
+    });
+    let mut connection = fake.connect().await.unwrap();
+    let started = tokio::time::Instant::now();
+    let answer = connection.send(request, Duration::from_secs(10)).await;
+    assert!(matches!(answer, Err(BrokerError::Timeout { .. })));
+    started.elapsed().as_secs()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_forwarded_requests_wait_until_a_kraft_broker_gives_up_on_its_controller() {
+    const KRAFT: &[(ApiKey, i16)] = &[
+        (ApiKey::DescribeQuorum, 1),
+        (ApiKey::Metadata, 9),
+        (ApiKey::DeleteTopics, 5),
+    ];
+    let zookeeper = &KRAFT[1..];
+    let (forwarded, local) = (DeleteTopicsRequest::default(), MetadataRequest::default());
+    assert_eq!(time_until_timeout(KRAFT, &forwarded).await, 40);
+    assert_eq!(time_until_timeout(KRAFT, &local).await, 10);
+    assert_eq!(time_until_timeout(zookeeper, &forwarded).await, 10);
 }
 
 #[tokio::test]

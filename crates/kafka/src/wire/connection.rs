@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
+    ApiVersionsRequest, ApiVersionsResponse, DescribeQuorumRequest, RequestHeader, ResponseHeader,
 };
 use kafka_protocol::protocol::{
     Decodable, Encodable, HeaderVersion, Request, StrBytes, VersionRange,
@@ -22,7 +22,7 @@ use tracing::{Level, debug, trace};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use super::error::{BrokerError, Result, upstream_name};
-use super::request::{KafkaRequest, api_name, is_frequent};
+use super::request::{KafkaRequest, api_name, is_forwarded, is_frequent};
 
 /// The longest response that is accepted. Responses to admin requests are far shorter.
 const FRAME_LIMIT: usize = 32 << 20;
@@ -33,6 +33,10 @@ const CLIENT_ID: &str = "sdtd";
 const API_VERSIONS: i16 = 3;
 /// The error code `UNSUPPORTED_VERSION`.
 const UNSUPPORTED: i16 = 35;
+/// How long a KRaft broker waits for a controller before it looks for another one: the default of
+/// `controller.socket.timeout.ms`. If the active controller's host has lost its power or address,
+/// the first request that each broker forwards takes that long, even hours later.
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An open connection to a broker, with the API versions that the broker supports.
 ///
@@ -132,8 +136,8 @@ impl BrokerConnection {
         (!common.is_empty()).then_some(common.max)
     }
 
-    /// Sends a request in the highest common version, and waits at most `limit` for the response.
-    /// Error codes in the response are left to the caller.
+    /// Sends a request in the highest common version, and waits at most `limit` for the response;
+    /// 30 s more if a KRaft broker forwards it. Error codes in the response are left to the caller.
     ///
     /// # Errors
     /// [`BrokerError::Unsupported`] without a common version; `Encode`, `Io`, `Timeout` or
@@ -160,6 +164,13 @@ impl BrokerConnection {
                 addr: self.addr.clone(),
                 api,
             });
+        };
+
+        let is_kraft = self.offered.contains_key(&DescribeQuorumRequest::KEY);
+        let limit = if is_kraft && is_forwarded::<R>() {
+            limit + FORWARDING_TIMEOUT
+        } else {
+            limit
         };
 
         let started = Instant::now();

@@ -106,6 +106,28 @@ pub fn is_frequent<R: Request>() -> bool {
     FREQUENT.iter().any(|key| *key as i16 == R::KEY)
 }
 
+/// The requests that a KRaft broker forwards to the active controller (KIP-590). sdtd sends those
+/// about the quorum to controllers directly.
+const FORWARDED: [ApiKey; 12] = [
+    ApiKey::AlterPartitionReassignments,
+    ApiKey::AlterUserScramCredentials,
+    ApiKey::CreateAcls,
+    ApiKey::CreatePartitions,
+    ApiKey::CreateTopics,
+    ApiKey::DeleteAcls,
+    ApiKey::DeleteTopics,
+    ApiKey::ElectLeaders,
+    ApiKey::IncrementalAlterConfigs,
+    ApiKey::ListPartitionReassignments,
+    ApiKey::UnregisterBroker,
+    ApiKey::UpdateFeatures,
+];
+
+/// Whether a KRaft broker forwards a request to the active controller.
+pub fn is_forwarded<R: Request>() -> bool {
+    FORWARDED.iter().any(|key| *key as i16 == R::KEY)
+}
+
 /// Returns the name of a request type without "Request", such as `Metadata`.
 pub fn api_name<R: Request>() -> &'static str {
     let full = std::any::type_name::<R>();
