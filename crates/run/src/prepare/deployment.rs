@@ -152,7 +152,7 @@ async fn plan_deployment(
     let warnings = &mut plan.warnings;
     warnings.extend(observed.removed_host_notes(&placement));
     warnings.extend(accepted_losses);
-    warnings.extend(few_replicas);
+    warnings.extend(few_replicas.iter().cloned());
     warnings.extend(missing_tools);
     // Without a download it is not known whether a source has the cluster's package.
     if package_policy == PackagePolicy::Fetch {
@@ -162,9 +162,12 @@ async fn plan_deployment(
         warnings.extend(find_plaintext_clients(session, &planner.cluster_view()).await);
     }
 
-    // A plan without changes shows no warnings, and this one must not get lost.
+    // A plan without changes shows no warnings, and these must not get lost.
     if plan.is_empty() {
         warn_of_replaced_hosts(session, observed);
+        for note in few_replicas {
+            session.events.emit_warning(note);
+        }
     }
     Ok((plan, files))
 }
