@@ -35,7 +35,7 @@ const API_VERSIONS: i16 = 3;
 const UNSUPPORTED: i16 = 35;
 /// How long a KRaft broker waits for a controller before it looks for another one: the default of
 /// `controller.socket.timeout.ms`. If the active controller's host has lost its power or address,
-/// the first request that each broker forwards takes that long, even hours later.
+/// the first request that each broker forwards takes that long.
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An open connection to a broker, with the API versions that the broker supports.

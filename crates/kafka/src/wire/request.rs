@@ -106,8 +106,8 @@ pub fn is_frequent<R: Request>() -> bool {
     FREQUENT.iter().any(|key| *key as i16 == R::KEY)
 }
 
-/// The requests that a KRaft broker forwards to the active controller (KIP-590). sdtd sends those
-/// about the quorum to controllers directly.
+/// The requests that a KRaft broker forwards to the active controller (KIP-590). Those about the
+/// quorum are left out: sdtd sends them to controllers directly, if it knows any.
 const FORWARDED: [ApiKey; 12] = [
     ApiKey::AlterPartitionReassignments,
     ApiKey::AlterUserScramCredentials,
