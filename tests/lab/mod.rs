@@ -120,6 +120,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     maintain::all_hosts_are_rebooted_under_load,
     drill::drills_lose_no_message_and_leave_nothing_behind,
     reassignment::a_reassignment_is_cancelled_and_undone,
+    reassignment::an_interrupted_rise_of_replicas_still_raises_min_isr,
     destroy::data_that_is_kept_returns_with_the_next_deploy,
     destroy::destroy_leaves_nothing_behind,
     removed_host::a_host_that_left_the_inventory_is_drained,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str};
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str, run_with_timeout};
 use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
 use crate::support::load::Load;
@@ -75,6 +75,60 @@ pub fn a_reassignment_is_cancelled_and_undone(lab: &mut Lab) {
     load.finish();
 }
 
+/// Each command that adds replicas is killed, and run again while Kafka still copies them.
+pub fn an_interrupted_rise_of_replicas_still_raises_min_isr(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let write_inventory = |replicas: u8| {
+        cli.write_inventory(&format!(
+            "{}topics: {{ listed: {{ partitions: 1, replication: {replicas} }} }}\n",
+            Inventory::new().with_services(SERVICES)
+        ))
+    };
+    let inventory = write_inventory(1);
+    cli.deploy(&inventory).assert_success();
+    let fill = "
+        for topic in altered other; do
+          sdtd topics create $topic --partitions 1 --replication 1 --yes
+        done
+        for topic in listed altered other; do
+          head -c 20M /dev/urandom | base64 -w 10000 | sdtd produce $topic
+        done";
+    run_with_timeout(&mut cli.shell(fill), INTERRUPT_TIMEOUT).assert_success();
+    // Two more replicas of a topic now take about 20 seconds.
+    for host in ["pi1", "pi2", "pi3"] {
+        lab.run(&["limit", host, "20"]);
+    }
+
+    write_inventory(3);
+    let mut outcomes = Vec::new();
+    for (name, command) in [
+        ("listed", "deploy --yes"),
+        ("altered", "topics alter altered --replication 3 --yes"),
+        ("other", "rebalance --replicas 3 --yes"),
+    ] {
+        let args: Vec<&str> = command.split(' ').collect();
+        let mut running = RunningCommand::start(&mut cli.sdtd(&args));
+        running.wait_until("replicas move", || {
+            fetch_topic(&cli, &inventory, name)["replication"] == 3
+        });
+        running.kill();
+        assert_eq!(fetch_topic(&cli, &inventory, name)["min_in_sync"], 1);
+
+        cli.run(&args).assert_success();
+        let topic = fetch_topic(&cli, &inventory, name);
+        let in_sync = topic["partitions"][0]["in_sync"].as_array().unwrap().len();
+        outcomes.push(format!("{} of {in_sync}", topic["min_in_sync"]));
+    }
+    assert_eq!(outcomes, ["2 of 3"; 3]);
+
+    // From now on, the setting is the user's own again.
+    let lowered = "min.insync.replicas=1";
+    cli.run(&["topics", "alter", "listed", "--config", lowered, "--yes"])
+        .assert_success();
+    cli.assert_up_to_date(&inventory);
+}
+
 fn run_confirmed(cli: &Cli, inventory: &Path, args: &[&str]) -> CommandOutput {
     cli.run(&[args, &[path_str(inventory), "--yes"]].concat())
 }
@@ -92,13 +146,16 @@ fn interrupt_while_moving(cli: &Cli, inventory: &Path, args: &[&str]) -> Command
 /// Returns the replica count of each partition of `orders`. During a move, it includes the new
 /// replicas.
 fn count_replicas(cli: &Cli, inventory: &Path) -> Vec<usize> {
-    let output = cli
-        .run(&["topics", "list", path_str(inventory), "--json"])
-        .assert_success();
-    let topics: Value = serde_json::from_str(&output.stdout).unwrap();
-    let topics = topics.as_array().unwrap();
-    let topic = topics.iter().find(|t| t["name"] == "orders").unwrap();
+    let topic = fetch_topic(cli, inventory, "orders");
     let partitions = topic["partitions"].as_array().unwrap();
     let count = |p: &Value| p["replicas"].as_array().map_or(0, Vec::len);
     partitions.iter().map(count).collect()
+}
+
+fn fetch_topic(cli: &Cli, inventory: &Path, name: &str) -> Value {
+    let output = cli
+        .run(&["topics", "list", path_str(inventory), "--json"])
+        .assert_success();
+    let topics: Vec<Value> = serde_json::from_str(&output.stdout).unwrap();
+    topics.into_iter().find(|t| t["name"] == name).unwrap()
 }

@@ -7,6 +7,7 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::service_change::{LeaderElection, TopicChange};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
+use crate::admin::MIN_ISR;
 use crate::driver::KafkaDriver;
 use crate::kraft::{features, voters};
 use crate::members::{REGISTERED, brokers_of, client_of_service, node_ids};
@@ -58,6 +59,12 @@ async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Resu
     match change {
         ServiceChange::Topic(change) => {
             wait_for_all_brokers(request).await?;
+            // Writes would fail until the new replicas of an interrupted run are in sync.
+            if let TopicChange::RemoveConfig { topic, key, .. } = change
+                && key == MIN_ISR
+            {
+                reassignment::wait_for_ongoing_moves(&client, topic).await?;
+            }
             topics::apply_planned_change(&client, change).await
         }
         ServiceChange::Login(login, permissions) => {
@@ -91,6 +98,9 @@ fn change_problem(change: &ResourceChange, error: &BrokerError) -> Problem {
     let problem = Problem::new(error.code(), format!("{}: {error}", change.text));
     match help_after_failure(&change.change) {
         Some(help) => problem.with_help(help),
+        None if error.is_retriable() => problem.with_help(
+            "`sdtd status` shows which members are down; when they are back, run the same command again",
+        ),
         None => problem,
     }
 }

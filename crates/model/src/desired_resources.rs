@@ -11,6 +11,10 @@ use crate::id::ServiceName;
 /// The keys of settings, by the name of their topic.
 pub type TopicKeys = BTreeMap<String, BTreeSet<String>>;
 
+/// Among [`TopicKeys`], this stands for the settings that a topic only needs while it has few
+/// replicas. The driver knows which those are.
+pub const FEW_REPLICAS_KEY: &str = "(few replicas)";
+
 /// The number of partitions and replicas that a topic should have, and its settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredTopic {

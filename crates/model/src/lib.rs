@@ -36,7 +36,8 @@ pub mod units;
 
 pub use clock::{unix_time_ms, unix_time_seconds};
 pub use desired_resources::{
-    ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, JobDefinition, TopicKeys,
+    ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, FEW_REPLICAS_KEY, JobDefinition,
+    TopicKeys,
 };
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

@@ -288,6 +288,25 @@ async fn topics_that_nobody_names_get_as_many_copies_as_all_have_at_least() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn min_isr_is_raised_although_the_moves_of_an_interrupted_run_are_complete() {
+    let bench = Bench::new();
+    bench.set("topic velib", MIN_ISR, "1");
+    let mut goal = ReplicaPlacementGoal {
+        at_least: Some(3),
+        ..ReplicaPlacementGoal::default()
+    };
+    let begun = bench.spread(&goal).await.unwrap();
+    bench.make(&begun[0]).await.unwrap();
+    // Without an interrupted run, the setting is the user's choice.
+    assert_eq!(bench.spread(&goal).await, Ok(Vec::new()));
+
+    goal.begun = begun;
+    let rest = bench.spread(&goal).await.unwrap();
+    let texts: Vec<&str> = rest.iter().map(|change| change.text.as_str()).collect();
+    assert_eq!(texts, ["topic velib: min.insync.replicas = 2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn replicas_of_a_move_that_has_just_ended_are_no_copies_wanted() {
     // The controller says that all is over; brokers still name the replicas that have just been dropped.
     let bench = Bench::new();

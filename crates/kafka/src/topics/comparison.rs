@@ -129,6 +129,11 @@ pub(super) fn creation_of(mut spec: TopicSpec) -> TopicChange {
     TopicChange::Create(spec)
 }
 
+/// Whether a setting is the one that [`creation_of`] adds, and this many replicas do not need it.
+pub(super) fn is_outgrown(key: &str, value: &str, replication: i16) -> bool {
+    key == MIN_ISR && value == "1" && usize::try_from(replication).is_ok_and(|count| count > FEW)
+}
+
 fn compare_partitions(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicFinding> {
     let from = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let name = spec.name.clone();

@@ -19,7 +19,7 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, TopicInfo, Topics};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::{DesiredTopic, TopicKeys};
+use sdtd_model::{DesiredTopic, FEW_REPLICAS_KEY, TopicKeys};
 use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
@@ -64,7 +64,12 @@ impl Topics for KafkaDriver {
                 TopicFinding::Change(change) => changes.push(change),
                 TopicFinding::Refused { .. } => refused.push(finding.to_string()),
                 TopicFinding::Leftover { topic, key, value } => {
-                    if managed.get(&topic).is_some_and(|keys| keys.contains(&key)) {
+                    let Some(keys) = managed.get(&topic) else {
+                        continue;
+                    };
+                    let is_outgrown = keys.contains(FEW_REPLICAS_KEY)
+                        && comparison::is_outgrown(&key, &value, topics[&topic].replication);
+                    if keys.contains(&key) || is_outgrown {
                         changes.push(TopicChange::RemoveConfig {
                             topic,
                             key,

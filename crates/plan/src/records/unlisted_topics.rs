@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use sdtd_model::TopicKeys;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::{FEW_REPLICAS_KEY, TopicKeys};
 use sdtd_plan_model::service_change::{ServiceChange, TopicChange};
 
 use crate::hosts::current_instances::valid_records;
@@ -83,6 +83,19 @@ pub(crate) fn topic_keys_to_record(input: PlanInput<'_>, is_stage_end: bool) -> 
         }
     }
     let mut keys = pending;
+
+    // The service completes the moves of an interrupted run by itself. The next run would then not
+    // see that the topic had fewer replicas, and keep the settings that were made for those.
+    for (change, next) in topic_changes(input).zip(topic_changes(input).skip(1)) {
+        if let TopicChange::SetReplication { topic, .. } = change
+            && matches!(next, TopicChange::RemoveConfig { topic: same, .. } if same == topic)
+            && !is_stage_end
+        {
+            let of_topic = keys.entry(topic.clone()).or_default();
+            of_topic.insert(FEW_REPLICAS_KEY.to_owned());
+        }
+    }
+
     for (name, topic) in topics.iter().filter(|(_, topic)| !topic.config.is_empty()) {
         keys.entry(name.clone())
             .or_default()

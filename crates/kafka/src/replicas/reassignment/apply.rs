@@ -15,7 +15,7 @@ use sdtd_plan_model::service_change::{
 };
 
 use super::observation::{PartitionsObservation, PendingPartition, copied_bytes, observe_moves};
-use super::planning::plan_placement;
+use super::planning::{add_ongoing_moves, plan_placement};
 use super::throttle;
 use crate::admin::{
     AlterMode, ConfigAlteration, ConfigResource, KafkaClient, MIN_ISR, OngoingReassignment,
@@ -99,6 +99,22 @@ pub async fn change_replication(
         apply_change(&client, &change).await?;
     }
     Ok(())
+}
+
+/// Waits until the moves of a topic's replicas that are under way are complete.
+///
+/// # Errors
+/// [`BrokerError::NotYet`] if they make no progress.
+pub async fn wait_for_ongoing_moves(client: &KafkaClient, topic: &str) -> Result<()> {
+    let ongoing = client.list_reassignments().await?;
+    let batch = MoveBatch {
+        moves: add_ongoing_moves(Vec::new(), ongoing.iter().filter(|r| r.topic == topic)),
+        throttle: None,
+    };
+    if batch.moves.is_empty() {
+        return Ok(());
+    }
+    wait_for_moves(client, &batch).await
 }
 
 async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {

@@ -32,7 +32,9 @@ use crate::health::partitions::unreplicated_partitions;
 use crate::members::{client_of_service, is_broker, member_id};
 use crate::resource_change::replica_change;
 
-pub use apply::{apply_change, change_replication, restore_all_preferred_leaders};
+pub use apply::{
+    apply_change, change_replication, restore_all_preferred_leaders, wait_for_ongoing_moves,
+};
 pub use foreign_moves::{foreign_reassignments_problem, planned_replicas};
 pub use observation::fetch_move_progress;
 pub use planning::probe_is_empty;

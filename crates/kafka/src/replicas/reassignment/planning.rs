@@ -9,8 +9,8 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan_model::ResourceChange;
 use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::batches::{partitions_by_topic, split_into_batches};
 use super::foreign_moves::{foreign_reassignments_problem, planned_replicas};
@@ -352,7 +352,7 @@ fn may_raise_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -
 
 /// Adds sdtd's ongoing reassignments to the moves, so that they are waited for as well.
 /// A new move of a partition that is being moved starts from its original replicas.
-fn add_ongoing_moves<'a>(
+pub(super) fn add_ongoing_moves<'a>(
     mut moves: Vec<MovedPartition>,
     sdtd_reassignments: impl Iterator<Item = &'a OngoingReassignment>,
 ) -> Vec<MovedPartition> {
@@ -393,9 +393,10 @@ async fn min_isr_changes(
     partitions: &[AssignedPartition],
 ) -> std::result::Result<(Vec<ReplicaChange>, Vec<ReplicaChange>), Problem> {
     let topics = metadata.topics.iter().filter(|topic| {
-        partitions
-            .iter()
-            .any(|p| p.topic == topic.name && p.wanted != p.replicas.len())
+        has_pending_min_isr_rise(&topic.name, wanted)
+            || partitions
+                .iter()
+                .any(|p| p.topic == topic.name && p.wanted != p.replicas.len())
     });
     let changing = ClusterMetadata {
         topics: topics.cloned().collect(),
@@ -416,9 +417,10 @@ async fn min_isr_changes(
             topic: topic.clone(),
             to: u16::try_from(to).unwrap_or(1),
         };
-        let is_raised = changing
-            .topic(&topic)
-            .is_some_and(|found| may_raise_replication(found, wanted));
+        let is_raised = has_pending_min_isr_rise(&topic, wanted)
+            || changing
+                .topic(&topic)
+                .is_some_and(|found| may_raise_replication(found, wanted));
 
         if topic == TRANSACTIONS && to < now {
             before.push(change);
@@ -440,6 +442,18 @@ async fn min_isr_changes(
         }
     }
     Ok((before, after))
+}
+
+/// Whether an interrupted run was to raise a topic's `min.insync.replicas` after its moves. Kafka
+/// completes those by itself, so the number of replicas no longer shows it.
+fn has_pending_min_isr_rise(name: &str, wanted: &ReplicaPlacementGoal) -> bool {
+    wanted.begun.iter().any(|begun| {
+        matches!(
+            &begun.change,
+            ServiceChange::Replicas(ReplicaChange::MinInSyncReplicas { topic, to: 2.. })
+                if topic == name
+        )
+    })
 }
 
 /// Returns changes that set `min.insync.replicas` to 1 on topics that inherit it and will have 1 or

@@ -16,7 +16,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
-use sdtd_model::{DesiredTopic, TopicKeys};
+use sdtd_model::{DesiredTopic, FEW_REPLICAS_KEY, TopicKeys};
 use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::{ClusterView, ResourceChange};
 use sdtd_run::Observed;
@@ -272,13 +272,19 @@ async fn run_topic_subcommand(
                     .unwrap_or_else(|| i16::try_from(now.replication).unwrap_or(1)),
                 config: config.iter().cloned().collect(),
             };
+
+            // Also if the topic has these replicas already: an interrupted run may have added them.
+            let mut managed = TopicKeys::new();
+            if replication.is_some() {
+                managed.insert(name.clone(), [FEW_REPLICAS_KEY.to_owned()].into());
+            }
             confirm_and_change_topics(
                 global,
                 run,
                 observed,
                 &handle,
                 [(name.clone(), topic)].into(),
-                &TopicKeys::new(),
+                &managed,
             )
             .await
         }
