@@ -114,7 +114,9 @@ const CHANGE_KINDS: [ChangeKind; 5] = [
     },
     ChangeKind {
         name: "replace",
-        services: "services:\n  zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }\n",
+        // Each replaced host has both. One without a broker is restored before most kills.
+        services: "services:\n  zookeeper: { servers: [pi1, pi2, pi3] }\n  \
+                   kafka: { brokers: [pi1, pi2, pi3] }\n",
         commands: &[
             (
                 &["replace", "pi2", "--throttle", "4M"],
