@@ -22,6 +22,12 @@ die() {
   exit 1
 }
 
+refuse_argument() { # CAUSE
+  printf 'install.sh: %s\n\n' "$1" >&2
+  usage >&2
+  exit 2
+}
+
 has() { command -v "$1" >/dev/null 2>&1; }
 
 # Prints the end of the archive's name.
@@ -63,13 +69,24 @@ main() {
   while [ $# != 0 ]; do
     case $1:$# in
       -h:* | --help:*) usage; exit 0 ;;
-      --from:1 | --prefix:1) usage >&2; exit 2 ;;
-      --from:*) source=${2%/} ;;
-      --prefix:*) prefix=$2 ;;
-      *) usage >&2; exit 2 ;;
+      --from:1 | --prefix:1) refuse_argument "$1 needs a value" ;;
+      --from:*) source=$2; shift ;;
+      --prefix:*) prefix=$2; shift ;;
+      --from=*) source=${1#*=} ;;
+      --prefix=*) prefix=${1#*=} ;;
+      *) refuse_argument "there is no option $1" ;;
     esac
-    shift 2
+    shift
   done
+  # The advice for PATH must hold in any folder. Shells do not expand the ~ of --prefix=~/tools.
+  case $prefix in
+    '') refuse_argument "--prefix needs a value" ;;
+    /*) ;;
+    \~ | \~/*) prefix=$HOME${prefix#?} ;;
+    *) prefix=$PWD/$prefix ;;
+  esac
+  source=${source%/} prefix=${prefix%/}
+  [ ! -d "$prefix/bin/sdtd" ] || die "$prefix/bin/sdtd is a folder; rename it, or name another place with --prefix"
 
   platform=$(detect_platform)
   work=$(mktemp -d)
@@ -77,7 +94,7 @@ main() {
   trap 'exit 130' INT TERM HUP
 
   fetch SHA256SUMS
-  line=$(grep -E "^[0-9a-f]{64}  sdtd-[0-9.]+-$platform\.tar\.gz$" "$work/SHA256SUMS") ||
+  line=$(tr -d '\r' <"$work/SHA256SUMS" | grep -E "^[0-9a-f]{64}  sdtd-[0-9.]+-$platform\.tar\.gz$") ||
     die "$source has no archive for $platform"
   archive=${line##* }
   fetch "$archive"
@@ -91,8 +108,9 @@ main() {
   { mkdir -p "$prefix/bin" && cp "$folder/bin/sdtd" "$new"; } ||
     die "can't write to $prefix; name another folder with --prefix, or use sudo"
   version=$("$new" --version) || { rm "$new"; die "the program in $archive does not run here"; }
+  cp -R "$folder/share" "$prefix/" ||
+    { rm "$new"; die "can't write to $prefix/share; name another folder with --prefix, or use sudo"; }
   mv "$new" "$prefix/bin/sdtd"
-  cp -R "$folder/share" "$prefix"
 
   echo "$version is installed in $prefix/bin."
   case :$PATH: in

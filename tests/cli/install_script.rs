@@ -29,8 +29,13 @@ fn create_release() -> Cli {
 
 /// `machine` has the system, the kernel's architecture, and the bits of the programs.
 fn install(cli: &Cli, machine: &str) -> CommandOutput {
-    let mut shell =
-        cli.shell("PATH=$PWD/bin:$PATH sh release/install.sh --prefix \"$PWD/my tools\"");
+    install_with(cli, machine, "--prefix \"$PWD/my tools\"")
+}
+
+fn install_with(cli: &Cli, machine: &str, options: &str) -> CommandOutput {
+    let mut shell = cli.shell(&format!(
+        "HOME=$PWD PATH=$PWD/bin:$PATH sh release/install.sh {options}"
+    ));
     run_with_timeout(shell.env("MACHINE", machine), 60)
 }
 
@@ -68,4 +73,39 @@ fn an_archive_with_another_sum_replaces_nothing() {
         .assert_contains(&["does not have the sum"]);
     let program = std::fs::read_to_string(cli.path("my tools/bin/sdtd")).unwrap();
     assert!(program.contains("x86_64"), "{program}");
+}
+
+#[test]
+fn the_advice_for_path_names_an_absolute_folder() {
+    let cli = create_release();
+    let advice = format!("export PATH=\"{}:", cli.path("tools/bin").display());
+    for options in ["--prefix tools", "--prefix=tools/", "--prefix=~/tools"] {
+        install_with(&cli, "Linux x86_64 64", options)
+            .assert_success()
+            .assert_contains(&[&advice]);
+    }
+}
+
+#[test]
+fn sums_may_have_windows_line_ends() {
+    let cli = create_release();
+    run_with_timeout(&mut cli.shell(r"sed -i 's/$/\r/' release/SHA256SUMS"), 60).assert_success();
+
+    install(&cli, "Linux x86_64 64").assert_success();
+}
+
+#[test]
+fn an_obstacle_in_the_prefix_is_named_and_no_program_is_installed() {
+    for (obstacle, cause) in [
+        ("mkdir -p tools/bin/sdtd", "bin/sdtd is a folder"),
+        ("mkdir tools && touch tools/share", "can't write to"),
+    ] {
+        let cli = create_release();
+        run_with_timeout(&mut cli.shell(obstacle), 60).assert_success();
+
+        install_with(&cli, "Linux x86_64 64", "--prefix tools")
+            .assert_code(1)
+            .assert_contains(&[cause]);
+        assert!(!cli.path("tools/bin/sdtd").is_file());
+    }
 }
