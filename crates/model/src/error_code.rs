@@ -210,7 +210,7 @@ error_codes! {
     InventoryExists "SDTD-INVENTORY-18" {
         title: "The inventory file exists already",
         cause: "`sdtd init` does not overwrite a file without being asked to.",
-        remedy: "Name another file, or add `--force`.",
+        remedy: "Name another file, or add `--force`. With `--example`, rename the folder, or go to another one.",
     }
 
     LocalFileFailed "SDTD-MACHINE-01" {

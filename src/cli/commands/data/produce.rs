@@ -45,7 +45,7 @@ pub struct ProduceArgs {
     /// Log in as this user, with only its permissions, to try what its program may do.
     #[arg(long, value_name = "LOGIN")]
     user: Option<LoginName>,
-    /// Send these texts as messages, instead of the lines of standard input.
+    /// Send the lines of these texts instead of those of standard input.
     #[arg(value_name = "MESSAGE", conflicts_with_all = ["file", "sample"])]
     messages: Vec<String>,
     /// Send the lines of this file instead of those of standard input (may be repeated).
