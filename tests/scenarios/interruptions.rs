@@ -510,7 +510,7 @@ fn an_upgrade_that_is_killed_at_any_step_can_be_rolled_back() {
     let mut simulator = prepare_upgrade(&["3.9.1"], false);
     with_paused_time(async {
         let before = Checkpoint::of(&simulator);
-        let steps = simulator.plan().await.unwrap().plan.step_count();
+        let steps = simulator.deploy_fast().await.unwrap().done.len();
         for at in Sample(6, 1).steps(steps) {
             before.restore(&simulator);
             simulator.inventory = OLD_VERSION.replace("2.7.0", "3.9.1");

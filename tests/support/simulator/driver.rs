@@ -61,6 +61,16 @@ impl FakeDriver {
         }
     }
 
+    /// Gives brokers that are starting a minute, as the real driver does before it moves replicas.
+    async fn wait_for_brokers(&self, request: DriverRequest<'_>) {
+        for _ in 0..60 {
+            if self.probe_all_up(request, "client").is_yes() {
+                return;
+            }
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
+    }
+
     fn probe_empty(&self, member: &InstanceView) -> ProbeAnswer {
         let holders = &self.services.lock().unwrap().holders;
         match holders.contains(&member.id) {
@@ -578,6 +588,9 @@ impl ChangeExecutor for FakeDriver {
                 dynamic_config::apply(&mut self.services.lock().unwrap(), member, wanted);
             }
             other => {
+                if matches!(other, ServiceChange::Replicas(ReplicaChange::Move(_))) {
+                    self.wait_for_brokers(request).await;
+                }
                 if let ProbeAnswer::NotYet(why) = self.probe_all_up(request, "client") {
                     return Err(Problem::new(ErrorCode::ServiceRefused, why));
                 }

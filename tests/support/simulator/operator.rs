@@ -71,7 +71,8 @@ fn expect_changes(services: &mut SimulatedServices, plan: &Plan) {
     let removed = batches
         .filter_map(|batch| batch.instance.as_ref())
         .filter(|id| view.instances_of_service(&id.service).next().is_none());
-    services.removed = removed.map(InstanceId::unit_name).collect();
+    let unit_of = |id: &InstanceId| format!("{}{}", services.unit_prefix, id.unit_name());
+    services.removed = removed.map(unit_of).collect();
 
     if services.voters.is_empty() {
         let voters = view

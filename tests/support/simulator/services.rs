@@ -46,6 +46,8 @@ pub enum Health {
 pub struct SimulatedServices {
     /// The roles of the inventory.
     pub roles: Vec<Role>,
+    /// What the names of all units begin with: the inventory's `prefix` and a dash, or nothing.
+    pub unit_prefix: String,
     /// The leader of each role, by unit.
     pub leaders: BTreeMap<String, HostName>,
     /// The host that becomes the leader when this unit is stopped on this host.
@@ -89,7 +91,7 @@ impl SimulatedServices {
     pub fn load_roles(&mut self, cluster: &Cluster, catalog: &Catalog) {
         self.roles.clear();
         let prefix = cluster.prefix.as_ref().map(|prefix| format!("{prefix}-"));
-        let prefix = prefix.unwrap_or_default();
+        self.unit_prefix = prefix.unwrap_or_default();
         let address =
             |(name, host): (&HostName, &sdtd_inventory::Host)| (host.address.clone(), name.clone());
         self.addresses.extend(cluster.hosts.iter().map(address));
@@ -110,7 +112,7 @@ impl SimulatedServices {
                     let hosts = cluster.hosts.len();
                     self.roles.push(Role {
                         service: name.to_string(),
-                        unit: format!("{prefix}{name}-{role}{suffix}"),
+                        unit: format!("{}{name}-{role}{suffix}", self.unit_prefix),
                         members: match service.roles.get(role) {
                             // A host gets a second instance only when all hosts have one.
                             Some(RolePlacement::Count(n)) => usize::from(*n)
