@@ -15,7 +15,8 @@ jobs:
       fail-fast: false
       matrix:
         names:
-          - "check:: unit:: catalog:: cli:: hosts:: scenarios:: conformance:: module_cycles:: local::"
+          - "check:: unit:: catalog:: cli:: hosts:: scenarios:: conformance:: module_cycles::"
+          - "local::"
           - "lab::a lab::b lab::c"
           - "lab::d lab::e lab::f lab::g lab::h lab::i"
           - "lab::j lab::k lab::l lab::m"
