@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installing what is missing: read by ./quickstart and ./test. Nothing here ever asks.
+# Installing what is missing: read by ./quickstart, ./test and the scripts here. Nothing here ever asks.
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
@@ -41,6 +41,12 @@ install_packages() { # PACKAGE…
   rm -f "$log"
 }
 
+need_programs() { # TOOL:PACKAGE…
+  local packages
+  mapfile -t packages < <(missing "$@")
+  install_packages "${packages[@]}" || die "apt-get could not install: ${packages[*]}"
+}
+
 # Prints the version of Java that sdtd gives to hosts with this machine's release (templates/java/service.yaml).
 java_of_this_release() {
   if grep -Eqsx 'VERSION_CODENAME=(bullseye|bookworm)' /etc/os-release; then echo 17; else echo 21; fi
@@ -69,4 +75,10 @@ need_build_tools() {
   has_jdk "$java" || packages+=("openjdk-$java-jdk-headless")
   ((${#packages[@]})) || return 0
   install_packages "${packages[@]}" || die "apt-get could not install: ${packages[*]}"
+}
+
+need_librdkafka_build_tools() {
+  need_programs c++:g++ make:make pkg-config:pkg-config
+  # For its TLS.
+  pkg-config --exists openssl || install_packages libssl-dev || die "apt-get could not install: libssl-dev"
 }

@@ -13,6 +13,7 @@
     reason = "all of it is tests"
 )]
 
+mod build_scripts;
 mod catalog;
 mod cli;
 mod hosts;

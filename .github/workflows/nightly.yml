@@ -14,17 +14,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        names:
-          - "check:: unit:: catalog:: cli:: hosts:: scenarios:: conformance:: module_cycles::"
-          - "local::"
-          - "lab::a lab::b lab::c"
-          - "lab::d lab::e lab::f lab::g lab::h lab::i"
-          - "lab::j lab::k lab::l lab::m"
-          - "lab::p lab::r lab::u lab::w"
-          - "lab::s"
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
     uses: ./.github/workflows/lab.yml
     with:
-      arguments: --full ${{ matrix.names }}
+      arguments: --full --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+
+  rdkafka:
+    uses: ./.github/workflows/lab.yml
+    with:
+      arguments: --rdkafka
 
   debian-12:
     uses: ./.github/workflows/lab.yml

@@ -16,6 +16,7 @@ jobs:
       - run: rustup update stable
       - name: The tag is the version of the program
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: scripts/lint
       - run: ./test
       - run: scripts/release
         env:
@@ -32,7 +33,7 @@ jobs:
       - uses: actions/download-artifact@v4
         with: { name: linux, path: linux }
       - run: rustup update stable
-      - run: cargo rustc --package sdtd --bin sdtd --release --locked --no-default-features -- -Cstrip=symbols
+      - run: cargo rustc --package sdtd --bin sdtd --release --locked -- -Cstrip=symbols
       - name: Pack it with the man pages, completions and licenses of the other archives
         run: |
           name=sdtd-${GITHUB_REF_NAME#v}-macos-aarch64

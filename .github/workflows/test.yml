@@ -15,7 +15,9 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup update stable
       - uses: Swatinem/rust-cache@v2
+      - run: scripts/lint
       - run: ./test
+      - run: ./test --rdkafka
 
   lab:
     uses: ./.github/workflows/lab.yml

@@ -377,6 +377,7 @@ fn routes_share_a_port_and_a_path_only_with_different_host_names() {
 
 #[test]
 fn a_certificate_needs_its_own_key() {
+    sdtd_testkit::require_programs(&["openssl"]);
     let app = AppFolder::new();
     for name in ["one", "two"] {
         let arguments = format!(

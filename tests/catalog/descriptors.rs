@@ -150,8 +150,9 @@ fn every_role_renders_strictly_on_every_host_and_in_every_version() {
             for service in cluster.services.values_mut() {
                 rendered.insert((service.name.clone(), service.version.clone()));
             }
+            let plan = bare_plan(&cluster, &catalog, &[].into()).unwrap();
             for host in cluster.hosts.keys() {
-                let files = Rendered::new(&cluster, &catalog, host, &[].into());
+                let files = Rendered::of_host(&plan, host);
                 let suspicious = ["undefined", "None", "none\n", "{{", "{%"];
                 for (path, text) in files.files() {
                     // Source code may contain these words; only template syntax is an error there.

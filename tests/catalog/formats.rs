@@ -106,6 +106,7 @@ fn render(template: &str, values: &Value) -> String {
 
 /// Reads properties files and Hadoop configurations as Java does.
 fn read_with_java(files: &[&Path]) -> Vec<Values> {
+    sdtd_testkit::require_programs(&["java", "jlink"]);
     let output = Command::new("java")
         .args(["-XX:TieredStopAtLevel=1", "-Xmx256m"])
         .arg(project_path("tests/catalog/Read.java"))
@@ -228,6 +229,7 @@ fn yaml_reads_back_quoted_values() {
 #[test]
 #[ignore = "needs HAProxy"]
 fn haproxy_reads_back_quoted_arguments() {
+    sdtd_testkit::require_programs(&["haproxy"]);
     // Text that is valid in HAProxy's syntax is passed through, so its quotes and backslashes keep
     // their meaning there. Such values are left out.
     let mut expected = generate_values(&[]);
@@ -285,6 +287,7 @@ exec timeout 60 "$@"
 #[test]
 #[ignore = "needs systemd"]
 fn systemd_reads_back_quoted_values() {
+    sdtd_testkit::require_programs(&["systemd-analyze"]);
     let dir = tempfile::tempdir().unwrap();
     let expected = generate_values(&["\n"]);
     let arguments = generate_values(&[]);

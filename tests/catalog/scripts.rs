@@ -209,6 +209,7 @@ fn run_shellcheck(name: &str, text: &str) -> Option<String> {
 #[test]
 #[ignore = "needs HAProxy"]
 fn haproxy_accepts_every_rendered_configuration() {
+    sdtd_testkit::require_programs(&["haproxy"]);
     let catalog = catalog();
     let mut checked = 0;
     for path in list_files(&project_path("templates/haproxy/cases"), "yaml") {
@@ -242,6 +243,7 @@ fn haproxy_accepts_every_rendered_configuration() {
 #[test]
 #[ignore = "needs Keepalived"]
 fn keepalived_accepts_every_rendered_configuration() {
+    sdtd_testkit::require_programs(&["keepalived"]);
     // Keepalived checks that the interface exists, and rejects loopback.
     let all = std::fs::read_dir("/sys/class/net").into_iter().flatten();
     let names = all.flatten().map(|entry| entry.file_name());
@@ -274,6 +276,7 @@ fn keepalived_accepts_every_rendered_configuration() {
 
 #[test]
 fn every_script_passes_shellcheck() {
+    sdtd_testkit::require_programs(&["shellcheck"]);
     let hooks = catalog();
     let hooks = hooks.iter().flat_map(|(name, folder)| {
         let hooks = folder

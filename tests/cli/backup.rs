@@ -338,6 +338,7 @@ fn only_complete_backups_are_kept_and_rotate_older_ones_of_their_kind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn watch_backs_up_when_it_is_due_and_alerts_until_a_backup_succeeds() {
     let cluster = LedgerCluster::deploy();
     let watch = "watch --once --backup-to saved";

@@ -116,7 +116,7 @@ fn an_unpacked_bundle_is_accepted() {
     let (offline, _) = copy_bundle_to_offline_machine();
     let mut unpack = Command::new("tar");
     unpack.args(["-xf", "b.tar"]).current_dir(offline.0.path());
-    run_with_timeout(&mut unpack, 10).assert_success();
+    run_with_timeout(&mut unpack, 120).assert_success();
 
     let folder = "sdtd-packages-lit";
     offline

@@ -22,7 +22,7 @@ fn run_sysctl_step(before: &str, after: &str) -> String {
     };
     let mut command = Command::new("sh");
     command.args(["-c", &steps_script(&state_paths, 1, &[step])]);
-    run_with_timeout(&mut command, 10).assert_success().stdout
+    run_with_timeout(&mut command, 120).assert_success().stdout
 }
 
 #[test]

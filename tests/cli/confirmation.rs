@@ -101,7 +101,7 @@ fn an_interrupted_exec_fails() {
     let home = home.path();
     std::fs::write(home.join("inventory.yaml"), INVENTORY).unwrap();
     let marker = home.join("begun");
-    let command = format!("touch '{}'; sleep 10", marker.display());
+    let command = format!("touch '{}'; sleep 50", marker.display());
     let mut exec = RunningCommand::start(&mut sdtd_in(home, home, &["exec", &command]));
     exec.wait_until("the command runs", || marker.exists());
     exec.interrupt();

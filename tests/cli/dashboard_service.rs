@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use sdtd::dashboard::list_routes;
 use sdtd_catalog::Catalog;
 
-use crate::support::cli::Cli;
+use crate::support::cli::{Cli, run_with_timeout};
 
 use super::dashboard::PUBLIC_ROUTES;
 use crate::support::dashboard::{
-    HostedDashboard, PASSWORD, PASSWORD_HEADER, WebhookReceiver, send_request,
+    HostedDashboard, PASSWORD, PASSWORD_HEADER, WebhookReceiver, send_request, wait_for,
 };
 
 /// A cluster of local hosts, which is destroyed when this is dropped.
@@ -44,6 +44,7 @@ fn the_service_has_the_version_of_the_program() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     let (cluster, webhook) = (
         LocalCluster(Cli::new()),
@@ -90,7 +91,14 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     webhook.assert_messages("dashboard.server@n3", &["firing InstanceDown"]);
 
     // Both remember that alert through a restart, and the second one takes over.
-    std::thread::sleep(std::time::Duration::from_secs(3));
+    for host in ["n1", "n2"] {
+        let script = format!("find local/hosted/{host} -name sent-alerts.json -exec cat {{}} +");
+        wait_for("the alert is saved", 120, || {
+            let saved = run_with_timeout(&mut cli.shell(&script), 60).stdout;
+            let is_saved = saved.contains("dashboard.server@n3");
+            is_saved.then_some(()).ok_or(saved)
+        });
+    }
     run_on("stop", "dashboard");
     run_on("start", "n2");
 

@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 
 use sdtd_catalog::Catalog;
 
+use crate::build_scripts::TestScript;
 use crate::support::golden::{list_files, list_files_recursively};
 use crate::support::pages::blocks;
 
@@ -172,8 +173,10 @@ fn ci_runs_the_test_command_of_the_readme() {
     assert_eq!(own.first(), Some(&"./quickstart"), "the first command");
     assert_eq!(own.get(1), Some(&"./test"), "the second command");
     let ci = read(".ci/run");
-    let called: Vec<&str> = ci.lines().filter(|line| line.starts_with("./")).collect();
-    assert_eq!(called, ["./test", "./test --lab"], ".ci/run");
+    let is_call = |line: &&str| line.starts_with("./") || line.starts_with("scripts/");
+    let called: Vec<&str> = ci.lines().filter(is_call).collect();
+    let expected = ["scripts/lint", "./test", "./test --rdkafka", "./test --lab"];
+    assert_eq!(called, expected, ".ci/run");
 }
 
 /// Returns the anchor of each heading, as GitHub and mdBook make it.
@@ -269,14 +272,22 @@ fn each_service_has_a_page_in_the_same_form_whose_inventory_plans() {
 
 #[test]
 fn the_nightly_workflow_selects_every_long_test() {
-    let workflow = read(".github/workflows/nightly.yml");
-    let words = workflow.split([' ', '"', '\n']);
-    let filters = Vec::from_iter(words.filter(|word| word.contains("::")));
-    for line in read("tests/levels.txt").lines() {
-        if let ["lab" | "full", _, name] = Vec::from_iter(line.split_whitespace())[..] {
-            assert!(filters.iter().any(|one| name.starts_with(one)), "{name}");
-        }
+    let workflow: serde_json::Value =
+        serde_yaml::from_str(&read(".github/workflows/nightly.yml")).unwrap();
+    let job = &workflow["jobs"]["debian-13"];
+    let shards = job["strategy"]["matrix"]["shard"].as_array().unwrap();
+    let arguments = job["with"]["arguments"].as_str().unwrap();
+    let arguments = arguments.replace("${{ strategy.job-total }}", &shards.len().to_string());
+
+    let script = TestScript::new();
+    let mut selected = Vec::new();
+    for shard in shards {
+        let arguments = arguments.replace("${{ matrix.shard }}", &shard.to_string());
+        selected.extend(script.executed_tests(&arguments));
     }
+
+    selected.sort();
+    assert_eq!(selected, TestScript::all_tests());
 }
 
 /// Every inventory that the repository ships.

@@ -3,6 +3,7 @@
 use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 
 fn lock(cli: &Cli, file: &str) -> CommandOutput {
+    sdtd_testkit::require_programs(&["pip3"]);
     cli.run(&["lock-requirements", file])
 }
 
@@ -27,6 +28,7 @@ fn installed_files(cli: &Cli, python: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs pip and a package index"]
 fn markers_are_decided_for_the_hosts() {
     let cli = Cli::new();
     cli.write(
@@ -50,6 +52,7 @@ fn markers_are_decided_for_the_hosts() {
 }
 
 #[test]
+#[ignore = "needs pip and a package index"]
 fn all_faulty_requirements_are_named_at_once() {
     let cli = Cli::new();
     cli.write(
@@ -73,6 +76,7 @@ fn all_faulty_requirements_are_named_at_once() {
 }
 
 #[test]
+#[ignore = "needs pip and a package index"]
 fn source_packages_and_own_wheels_become_files_of_the_app() {
     let cli = Cli::new();
     for name in ["mill", "pond"] {
@@ -109,6 +113,7 @@ fn source_packages_and_own_wheels_become_files_of_the_app() {
 }
 
 #[test]
+#[ignore = "needs pip and a package index"]
 fn projects_and_the_locks_of_uv_are_understood() {
     let cli = Cli::new();
     let project = "[project]\nname = 'api'\nversion = '1'\nrequires-python = '>=3.12'\n\

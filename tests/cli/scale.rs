@@ -3,16 +3,26 @@
 
 use std::path::Path;
 
+use sdtd_testkit::ShellTest;
+
 use crate::support::cli::{CommandOutput, run_with_timeout, sdtd_in};
 
-/// An inventory of unreachable hosts: a command that contacted one would time out.
-const UNREACHABLE_INVENTORY: &str = "cluster: away\nhosts: { n1: 203.0.113.1, n2: 203.0.113.2, n3: 203.0.113.3 }\n\
+/// An inventory whose hosts would be reached over SSH.
+const REMOTE_INVENTORY: &str = "cluster: away\nhosts: { n1: 127.0.8.1, n2: 127.0.8.2, n3: 127.0.8.3 }\n\
     services: { zookeeper: { servers: 1 }, kafka: { brokers: 2 } }\n";
-/// A timeout in seconds that is shorter than the wait for an unreachable host.
-const SHORT_TIMEOUT: u64 = 5;
 
-fn sdtd(home: &Path, arguments: &[&str], timeout: u64) -> CommandOutput {
-    run_with_timeout(&mut sdtd_in(home, home, arguments), timeout)
+/// Runs sdtd, and fails if it starts `ssh`.
+fn run_without_ssh(home: &Path, arguments: &[&str]) -> CommandOutput {
+    let fakes = ShellTest::new(&["sh"]);
+    let marker = fakes.path_text("contacted");
+    fakes.write_program("ssh", &format!(": >'{marker}'; exit 255"));
+    let path = std::env::var("PATH").unwrap();
+
+    let mut command = sdtd_in(home, home, arguments);
+    command.env("PATH", format!("{}:{path}", fakes.folder().display()));
+    let output = run_with_timeout(&mut command, 120);
+    assert!(!fakes.path("contacted").exists(), "{output}\nssh was run");
+    output
 }
 
 /// Creates a temporary home with this inventory.
@@ -29,7 +39,7 @@ fn assert_inventory_unchanged(home: &Path, text: &str) {
 
 #[test]
 fn an_impossible_count_is_refused_before_any_host_is_contacted() {
-    let home = home_with_inventory(UNREACHABLE_INVENTORY);
+    let home = home_with_inventory(REMOTE_INVENTORY);
     for (arguments, cause, help) in [
         (
             "--brokers 0",
@@ -62,25 +72,25 @@ fn an_impossible_count_is_refused_before_any_host_is_contacted() {
             .into_iter()
             .chain(arguments.split(' '))
             .collect();
-        sdtd(home.path(), &arguments, SHORT_TIMEOUT)
+        run_without_ssh(home.path(), &arguments)
             .assert_code(6)
             .assert_contains(&[cause, help]);
-        assert_inventory_unchanged(home.path(), UNREACHABLE_INVENTORY);
+        assert_inventory_unchanged(home.path(), REMOTE_INVENTORY);
     }
 }
 
 #[test]
 fn an_unknown_or_repeated_host_is_refused_before_any_host_is_contacted() {
-    let home = home_with_inventory(UNREACHABLE_INVENTORY);
+    let home = home_with_inventory(REMOTE_INVENTORY);
     for (on, cause) in [
         ("n9", "there is no host `n9`"),
         ("n3,n3", "n3 is named twice"),
     ] {
         let arguments = ["scale", "--yes", "--brokers", "3", "--on", on];
-        sdtd(home.path(), &arguments, SHORT_TIMEOUT)
+        run_without_ssh(home.path(), &arguments)
             .assert_code(2)
             .assert_contains(&[cause]);
-        assert_inventory_unchanged(home.path(), UNREACHABLE_INVENTORY);
+        assert_inventory_unchanged(home.path(), REMOTE_INVENTORY);
     }
 }
 
@@ -111,7 +121,7 @@ fn hosts_that_cannot_take_new_members_are_refused() {
         ),
     ] {
         let arguments = ["scale", "--yes", "--brokers", brokers, "--on", on];
-        let output = sdtd(home.path(), &arguments, 60).assert_code(6);
+        let output = run_without_ssh(home.path(), &arguments).assert_code(6);
         output.assert_contains(&[cause, "nothing was changed"]);
         assert_inventory_unchanged(home.path(), &text);
     }

@@ -69,6 +69,7 @@ fn a_malformed_lock_file_is_found_at_its_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn correct_services_have_no_findings() {
     let cli = cli_with_store();
     crate::support::pages::write_service_guide_files(&cli.path(""));
@@ -84,6 +85,7 @@ fn correct_services_have_no_findings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_planted_mistake_is_found_at_its_line() {
     let table =
         std::fs::read_to_string(project_path("tests/fixtures/authoring/mistakes.txt")).unwrap();

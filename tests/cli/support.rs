@@ -196,6 +196,7 @@ fn the_bundle_has_all_diagnostics_and_no_secret() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_bundle_is_written_to_the_given_path() {
     let machine = Machine::new();
     let output = machine

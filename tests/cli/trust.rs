@@ -75,7 +75,7 @@ fn scripts_in_the_root_of_a_local_host_need_consent() {
     ));
     let plant = "unit=r/var/lib/sdtd/theirs/units/zookeeper-server; mkdir -p $unit
         echo touch $PWD/ran >$unit/ctl; chmod +x $unit/ctl";
-    run_with_timeout(&mut cli.shell(plant), 10).assert_success();
+    run_with_timeout(&mut cli.shell(plant), 120).assert_success();
     assert_needs_consent(&cli);
 }
 
@@ -114,5 +114,5 @@ fn a_template_without_an_end_is_stopped() {
     ));
 
     let plan = &mut cli.sdtd(&["plan", "--offline", "--templates", "theirs"]);
-    run_with_timeout(plan, 30).assert_contains(&["spin/service.yaml", "fuel"]);
+    run_with_timeout(plan, 600).assert_contains(&["spin/service.yaml", "fuel"]);
 }

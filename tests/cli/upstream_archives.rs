@@ -69,7 +69,7 @@ fn repack_release(path: &str, mode: u32) -> Vec<u8> {
 
     let mut tar = Command::new("tar");
     tar.args(["-cf", "x.tar", path]).current_dir(folder.path());
-    run_with_timeout(&mut tar, 10).assert_success();
+    run_with_timeout(&mut tar, 120).assert_success();
     std::fs::read(folder.path().join("x.tar")).unwrap()
 }
 

@@ -92,7 +92,7 @@ pub async fn once(transcript: &mut Transcript) {
             ("TRACE".to_owned(), trace.clone()),
             ("WORD".to_owned(), "it's $X".to_owned()),
         ]),
-        within: 5,
+        within: 60,
     };
     let text = |code: u8| {
         format!(

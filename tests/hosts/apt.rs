@@ -177,53 +177,57 @@ impl Chroot {
     }
 }
 
-#[test]
-#[ignore = "needs root, to run debootstrap"]
-fn a_debian_without_a_network_gets_its_package() {
-    let mirror = find_debian_mirror();
-    let folder = tempfile::tempdir().unwrap();
-    let chroot = Chroot::new(folder.path(), &mirror);
-    let package = "openjdk-17-jre-headless".to_owned();
-    let step = |uploaded| Step::Distribution {
-        package: package.clone(),
-        uploaded,
-        quiet: Vec::new(),
-    };
-    assert_eq!(chroot.run_step(step(None)), "@sdtd 1 bring\n");
+mod long {
+    use super::*;
 
-    let description = chroot.run_script(DESCRIBE_HOST_SCRIPT);
-    let fetch = |description: &str| {
-        let lines: Vec<String> = description.lines().map(str::to_owned).collect();
-        let system = AptSystem::parse(&lines).unwrap();
-        let cache = PackageCache::new(folder.path().join("cache"));
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        let fetched = runtime.block_on(cache.fetch_apt_package(&package, &system, &|_| {}));
-        fetched.unwrap()
-    };
-    // For a release other than this machine's, the host's own sources and keys are used.
-    fetch(&description.replacen("debian bookworm", "other release", 1));
-    let fetched = fetch(&description);
+    #[test]
+    #[ignore = "needs root, to run debootstrap"]
+    fn a_debian_without_a_network_gets_its_package() {
+        let mirror = find_debian_mirror();
+        let folder = tempfile::tempdir().unwrap();
+        let chroot = Chroot::new(folder.path(), &mirror);
+        let package = "openjdk-17-jre-headless".to_owned();
+        let step = |uploaded| Step::Distribution {
+            package: package.clone(),
+            uploaded,
+            quiet: Vec::new(),
+        };
+        assert_eq!(chroot.run_step(step(None)), "@sdtd 1 bring\n");
 
-    let incoming = chroot.0.join("opt/sdtd/incoming");
-    fs::create_dir_all(&incoming).unwrap();
-    let upload = incoming.join(format!("{}.part", fetched.sha256));
-    fs::write(&upload, "half").unwrap();
-    assert_eq!(
-        chroot.run_step(step(Some(fetched.sha256.clone()))),
-        "@sdtd 1 resend\n"
-    );
+        let description = chroot.run_script(DESCRIBE_HOST_SCRIPT);
+        let fetch = |description: &str| {
+            let lines: Vec<String> = description.lines().map(str::to_owned).collect();
+            let system = AptSystem::parse(&lines).unwrap();
+            let cache = PackageCache::new(folder.path().join("cache"));
+            let runtime = tokio::runtime::Runtime::new().unwrap();
+            let fetched = runtime.block_on(cache.fetch_apt_package(&package, &system, &|_| {}));
+            fetched.unwrap()
+        };
+        // For a release other than this machine's, the host's own sources and keys are used.
+        fetch(&description.replacen("debian bookworm", "other release", 1));
+        let fetched = fetch(&description);
 
-    fs::copy(&fetched.path, &upload).unwrap();
-    assert_eq!(
-        chroot.run_step(step(Some(fetched.sha256))),
-        "@sdtd 1 changed\n"
-    );
-    let java = chroot.run_script(
-        "/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture)/bin/java -version 2>&1",
-    );
-    assert!(java.contains("17."), "{java}");
-    assert_eq!(
-        chroot.run_script("ls -A /opt/sdtd/incoming; dpkg --audit"),
-        ""
-    );
+        let incoming = chroot.0.join("opt/sdtd/incoming");
+        fs::create_dir_all(&incoming).unwrap();
+        let upload = incoming.join(format!("{}.part", fetched.sha256));
+        fs::write(&upload, "half").unwrap();
+        assert_eq!(
+            chroot.run_step(step(Some(fetched.sha256.clone()))),
+            "@sdtd 1 resend\n"
+        );
+
+        fs::copy(&fetched.path, &upload).unwrap();
+        assert_eq!(
+            chroot.run_step(step(Some(fetched.sha256))),
+            "@sdtd 1 changed\n"
+        );
+        let java = chroot.run_script(
+            "/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture)/bin/java -version 2>&1",
+        );
+        assert!(java.contains("17."), "{java}");
+        assert_eq!(
+            chroot.run_script("ls -A /opt/sdtd/incoming; dpkg --audit"),
+            ""
+        );
+    }
 }

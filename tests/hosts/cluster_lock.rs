@@ -185,7 +185,7 @@ async fn only_one_of_two_runs_takes_over_a_dead_owner() {
     assert!(second.iter().all(|(_, answer)| held(answer)), "{second:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_retries_if_nobody_got_a_majority() {
     let mut fixture = three_hosts();
     let h3: HostName = "h3".parse().unwrap();
@@ -247,6 +247,7 @@ async fn wait_for_stop(stop: &StopSignal) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_run_that_lost_its_lock_is_asked_to_stop() {
     let fixture = three_hosts();
     let lost = fixture.with_lock("mine", async |lock| {
@@ -264,6 +265,7 @@ async fn a_run_that_lost_its_lock_is_asked_to_stop() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_host_that_hangs_does_not_hide_a_lost_lock() {
     let fixture = three_hosts();
     let set_hanging = |hangs| {

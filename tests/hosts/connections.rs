@@ -18,6 +18,7 @@ use sdtd_plan::planner;
 use sdtd_run::observe::observe_all;
 use sdtd_run::prepare::connections::test_connections;
 
+use crate::support::dashboard::wait_for;
 use crate::support::simulator::Simulator;
 use crate::support::simulator::with_paused_time;
 use crate::support::ssh_servers::{Servers, address};
@@ -89,7 +90,11 @@ async fn a_connection_survives_idle_time_and_reconnects_when_lost() {
 
     // As if this machine had been suspended, or had changed networks.
     assert!(Command::new("kill").arg(&first).status().unwrap().success());
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    wait_for("the master's exit", 60, || {
+        let stat = std::fs::read_to_string(format!("/proc/{first}/stat")).unwrap_or_default();
+        let has_exited = stat.is_empty() || stat.contains(") Z");
+        has_exited.then_some(()).ok_or(stat)
+    });
     assert!(is_responsive(&remote).await, "after reconnecting");
     let second = master_pid(folder.path());
     assert_ne!(second, first);

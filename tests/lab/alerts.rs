@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
-use crate::support::dashboard::{DashboardProcess, PASSWORD, send_request, wait_for};
+use crate::support::dashboard::{
+    DashboardProcess, PASSWORD, names_machine_alert, send_request, wait_for,
+};
 use crate::support::harness::report_progress;
 use crate::support::harness::skip_unless_installed;
 use crate::support::lab::inventory::Inventory;
@@ -160,10 +162,12 @@ pub fn each_alert_fires_and_ends_on_a_real_fault(lab: &mut Lab) {
         "--yes",
         "--accept-unavailable",
         "--",
-        "sleep 25",
+        "sleep 25; until [ -e /run/watched ]; do sleep 1; done",
     ]));
     observers.wait_for_query("sdtd_instance_up == 0", true);
-    assert_eq!(observers.run_watch(), "");
+    let sent = observers.run_watch();
+    assert!(sent.lines().all(names_machine_alert), "{sent}");
+    lab.on("pi4", "touch /run/watched");
     maintenance.wait(300).assert_success();
     observers.wait_for_query(
         "count_over_time(ALERTS{alertname=~'Instance.*',alertstate='firing'}[1h])",

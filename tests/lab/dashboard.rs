@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::browser::Browser;
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
-use crate::support::dashboard::{DashboardProcess, wait_for};
+use crate::support::dashboard::{DashboardProcess, wait_for, wait_until_page_is_healthy};
 use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::{Inventory, TOPIC};
@@ -66,32 +66,6 @@ fn with_watched_cluster(lab: &mut Lab, test: fn(&mut Lab, &mut WatchedCluster)) 
         .cli
         .run(&["topics", "delete", "page-views", "--yes"])
         .assert_success();
-}
-
-/// Waits until a page reports no outage and no problem with a partition. Warnings about CPU, disk
-/// and metrics are accepted, since the lab's machine may be busy or full.
-pub(super) fn wait_until_page_is_healthy(mut read_page: impl FnMut() -> String) {
-    wait_for("all is well", 180, || {
-        let page = read_page();
-        let sentence = page
-            .rsplit("id=\"sentence\"")
-            .next()
-            .unwrap()
-            .split("</p>")
-            .next()
-            .unwrap();
-        let harmless = [
-            "All is well",
-            "The CPU of",
-            "The data disk of",
-            "A metric of",
-        ];
-        harmless
-            .iter()
-            .any(|text| sentence.contains(text))
-            .then_some(())
-            .ok_or(page)
-    });
 }
 
 impl WatchedCluster {

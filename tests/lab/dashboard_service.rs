@@ -5,13 +5,13 @@ use std::time::Instant;
 use crate::support::browser::Browser;
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
 use crate::support::dashboard::{HostedDashboard, WebhookReceiver};
-use crate::support::dashboard::{PASSWORD, PASSWORD_HEADER, send_request, wait_for};
+use crate::support::dashboard::{
+    PASSWORD, PASSWORD_HEADER, send_request, wait_for, wait_until_page_is_healthy,
+};
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{HOSTS, Lab, OPERATOR_ADDRESS, address};
 use crate::support::load::slack;
-
-use super::dashboard::wait_until_page_is_healthy;
 
 /// The page shows the whole cluster without SSH and survives the loss of the host that serves it.
 /// Each alert is sent once.

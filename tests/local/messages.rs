@@ -19,8 +19,7 @@ pub struct ClusterShell<'a> {
 impl<'a> ClusterShell<'a> {
     pub fn new(cli: &'a Cli, inventory: &Path) -> Self {
         let env = cli.path("local/tried/n1/env.sh");
-        // Cargo's library path would give kcat our own build of librdkafka, which lacks most
-        // codecs.
+        // With `rdkafka`, cargo's library path would give kcat our librdkafka, which lacks most codecs.
         let prelude = format!(
             "unset LD_LIBRARY_PATH; . '{}'; B={}:9092",
             env.display(),

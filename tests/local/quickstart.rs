@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
-use crate::support::dashboard::{send_request, wait_for};
+use crate::support::dashboard::{send_request, wait_for, wait_until_page_is_healthy};
 use crate::support::golden::{assert_keeps_promises, project_path};
 use crate::support::pages::blocks;
 
@@ -15,10 +15,11 @@ use super::{DestroyOnDrop, address};
 /// Stands in for the build, which has been done: it provides the binary under test.
 fn stand_in_for_cargo() -> String {
     let program = crate::support::cli::sdtd_path();
-    format!("#!/bin/sh\nmkdir -p target/quickstart\nln -sf '{program}' target/quickstart/sdtd\n")
+    format!("#!/bin/sh\nmkdir -p target/debug\nln -sf '{program}' target/debug/sdtd\n")
 }
 
 pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
+    sdtd_testkit::require_programs(&["cc", "git", "jlink", "kcat", "mvn", "ssh"]);
     let checkout = Checkout::new();
     let _cleanup = DestroyOnDrop(&checkout.cli, checkout.cli.path("quickstart.yaml"));
 
@@ -231,12 +232,21 @@ fn assert_dashboard_shows_all_instances(checkout: &Checkout, script: &str) {
     let mut headers = response.head.lines();
     let cookie = headers.find_map(|line| line.strip_prefix("set-cookie: "));
     let cookie = format!("Cookie: {}", cookie.unwrap().split(';').next().unwrap());
-    wait_for("three ZooKeeper servers and five brokers", 60, || {
-        let page = send_request(server, "GET /", &[&cookie], "").text();
-        page.contains("Healthy instances: 8.")
-            .then_some(())
-            .ok_or(page)
+    wait_for("three ZooKeeper servers and five brokers", 180, || {
+        let metrics = send_request(server, "GET /metrics", &[&cookie], "").text();
+        let is_healthy =
+            |line: &&str| line.starts_with("sdtd_instance_healthy{") && line.ends_with(" 1");
+        let healthy = metrics.lines().filter(is_healthy).count();
+        (healthy == 8).then_some(()).ok_or(metrics)
     });
+    let read_page = || send_request(server, "GET /", &[&cookie], "").text();
+    wait_until_page_is_healthy(read_page);
+    // The banner counts the instances only while this machine causes no alert.
+    let page = read_page();
+    assert_eq!(page.matches("logs?only=").count(), 8, "{page}");
+    if page.contains("All is well") {
+        assert!(page.contains("Healthy instances: 8."), "{page}");
+    }
 
     dashboard.interrupt();
     dashboard.wait(180);

@@ -261,6 +261,7 @@ async fn run_random_history(
 }
 
 #[test]
+#[ignore = "slow"]
 fn foreign_files_survive_every_command() {
     let mut rng = seeded_rng();
     let rounds = if is_exhaustive() { 10_000 } else { 150 };

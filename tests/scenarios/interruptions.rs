@@ -1,7 +1,7 @@
 //! A run that is interrupted at any step converges when it is repeated: it reaches the same state
 //! as an uninterrupted run, and the simulator's invariants hold throughout.
 //!
-//! `./test --full` interrupts every step with every fault; the default level takes a sample.
+//! A test named `…_sampled_steps` interrupts every nth step, and every step with `./test --full`.
 
 use std::collections::BTreeMap;
 
@@ -186,12 +186,14 @@ fn interrupt_migration(rolls_back: bool, fault: Interruption, sample: Sample) {
 }
 
 #[test]
-fn a_migration_converges_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn a_migration_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_migration(false, Interruption::Killed, Sample(4, 0));
 }
 
 #[test]
-fn a_migration_converges_after_a_failure_of_any_step() {
+#[ignore = "slow"]
+fn a_migration_converges_after_failures_of_sampled_steps() {
     interrupt_migration(
         false,
         Interruption::StepFault(StepFaultKind::Fails),
@@ -200,12 +202,13 @@ fn a_migration_converges_after_a_failure_of_any_step() {
 }
 
 #[test]
-fn a_migration_rollback_converges_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn a_migration_rollback_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_migration(true, Interruption::Killed, Sample(4, 1));
 }
 
 #[test]
-fn a_migration_rollback_converges_after_a_link_is_lost_after_any_step() {
+fn a_migration_rollback_converges_after_a_link_is_lost_after_sampled_steps() {
     interrupt_migration(
         true,
         Interruption::StepFault(StepFaultKind::LostAfter),
@@ -214,7 +217,7 @@ fn a_migration_rollback_converges_after_a_link_is_lost_after_any_step() {
 }
 
 #[test]
-fn a_first_deploy_converges_after_a_failure_of_any_step() {
+fn a_first_deploy_converges_after_failures_of_sampled_steps() {
     interrupt_first_deploy(
         TEST_SERVICES,
         Interruption::StepFault(StepFaultKind::Fails),
@@ -223,7 +226,7 @@ fn a_first_deploy_converges_after_a_failure_of_any_step() {
 }
 
 #[test]
-fn a_first_deploy_converges_after_a_link_is_lost_before_any_step() {
+fn a_first_deploy_converges_after_a_link_is_lost_before_sampled_steps() {
     interrupt_first_deploy(
         TEST_SERVICES,
         Interruption::StepFault(StepFaultKind::LostBefore),
@@ -232,7 +235,7 @@ fn a_first_deploy_converges_after_a_link_is_lost_before_any_step() {
 }
 
 #[test]
-fn a_first_deploy_converges_after_a_link_is_lost_after_any_step() {
+fn a_first_deploy_converges_after_a_link_is_lost_after_sampled_steps() {
     interrupt_first_deploy(
         TEST_SERVICES,
         Interruption::StepFault(StepFaultKind::LostAfter),
@@ -241,17 +244,18 @@ fn a_first_deploy_converges_after_a_link_is_lost_after_any_step() {
 }
 
 #[test]
-fn a_first_deploy_converges_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn a_first_deploy_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_first_deploy(TEST_SERVICES, Interruption::Killed, Sample(2, 1));
 }
 
 #[test]
-fn a_first_deploy_of_kafka_converges_after_the_run_is_killed_at_any_step() {
+fn a_first_deploy_of_kafka_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_first_deploy(ZOOKEEPER_KAFKA, Interruption::Killed, Sample(6, 2));
 }
 
 #[test]
-fn a_first_deploy_that_formats_disks_converges_after_the_run_is_killed_at_any_step() {
+fn a_first_deploy_that_formats_disks_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_first_deploy(KRAFT, Interruption::Killed, Sample(6, 1));
 }
 
@@ -313,7 +317,7 @@ fn interrupt_resize(
 }
 
 #[test]
-fn replica_moves_converge_after_the_run_is_killed_at_any_step() {
+fn replica_moves_converge_after_the_run_is_killed_at_sampled_steps() {
     interrupt_broker_resize("1", "3", Interruption::Killed, Sample(6, 1));
     interrupt_broker_resize("3", "1", Interruption::Killed, Sample(6, 2));
     interrupt_broker_resize(
@@ -325,7 +329,7 @@ fn replica_moves_converge_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn growth_converges_after_the_run_is_killed_at_any_step() {
+fn growth_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_ensemble_resize("[a]", "[a, b, c]", Interruption::Killed, Sample(6, 0));
     interrupt_ensemble_resize(
         "[a, b, c]",
@@ -336,7 +340,7 @@ fn growth_converges_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn growth_converges_after_a_failure_of_any_step() {
+fn growth_converges_after_failures_of_sampled_steps() {
     interrupt_ensemble_resize(
         "[a]",
         "[a, b, c]",
@@ -346,7 +350,7 @@ fn growth_converges_after_a_failure_of_any_step() {
 }
 
 #[test]
-fn shrinking_converges_after_the_run_is_killed_at_any_step() {
+fn shrinking_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_ensemble_resize("[a, b, c]", "[a]", Interruption::Killed, Sample(6, 1));
     interrupt_ensemble_resize(
         "[a, b, c, d, e]",
@@ -357,7 +361,7 @@ fn shrinking_converges_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn shrinking_converges_after_a_link_is_lost_after_any_step() {
+fn shrinking_converges_after_a_link_is_lost_after_sampled_steps() {
     interrupt_ensemble_resize(
         "[a, b, c]",
         "[a]",
@@ -381,7 +385,8 @@ fn interrupt_voter_change(from: &str, to: &str, fault: Interruption, sample: Sam
 }
 
 #[test]
-fn voters_join_one_by_one_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn voters_join_one_by_one_after_the_run_is_killed_at_sampled_steps() {
     interrupt_voter_change("[a]", "[a, b, c]", Interruption::Killed, Sample(4, 0));
     interrupt_voter_change(
         "[a, b, c]",
@@ -398,7 +403,8 @@ fn voters_join_one_by_one_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn voters_leave_one_by_one_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn voters_leave_one_by_one_after_the_run_is_killed_at_sampled_steps() {
     interrupt_voter_change(
         "[a, b, c, d, e]",
         "[a, b, c]",
@@ -415,7 +421,8 @@ fn voters_leave_one_by_one_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn voters_are_all_replaced_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn voters_are_all_replaced_after_the_run_is_killed_at_sampled_steps() {
     interrupt_voter_change("[a, b, c]", "[c, d, e]", Interruption::Killed, Sample(8, 2));
     interrupt_voter_change(
         "[a]",
@@ -473,7 +480,7 @@ fn interrupt_upgrade(versions: &[&str], finalize: bool, fault: Interruption, sam
 }
 
 #[test]
-fn an_upgrade_converges_after_the_run_is_killed_at_any_step() {
+fn an_upgrade_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_upgrade(&["3.9.1"], false, Interruption::Killed, Sample(4, 0));
     interrupt_upgrade(
         &["3.9.1"],
@@ -484,7 +491,7 @@ fn an_upgrade_converges_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn a_downgrade_converges_after_the_run_is_killed_at_any_step() {
+fn a_downgrade_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_upgrade(
         &["3.9.1", "2.7.0"],
         false,
@@ -494,7 +501,7 @@ fn a_downgrade_converges_after_the_run_is_killed_at_any_step() {
 }
 
 #[test]
-fn finalizing_converges_after_the_run_is_killed_at_any_step() {
+fn finalizing_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_upgrade(&["3.9.1"], true, Interruption::Killed, Sample(2, 0));
     interrupt_upgrade(
         &["3.9.1"],
@@ -506,7 +513,7 @@ fn finalizing_converges_after_the_run_is_killed_at_any_step() {
 
 /// The next run can roll the upgrade back, wherever it was killed.
 #[test]
-fn an_upgrade_that_is_killed_at_any_step_can_be_rolled_back() {
+fn an_upgrade_that_is_killed_at_sampled_steps_can_be_rolled_back() {
     let mut simulator = prepare_upgrade(&["3.9.1"], false);
     with_paused_time(async {
         let before = Checkpoint::of(&simulator);
@@ -592,13 +599,14 @@ fn interrupt_host_restore(inventory: &str, fault: Interruption, sample: Sample) 
 }
 
 #[test]
-fn a_restored_host_converges_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn a_restored_host_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_host_restore(ZOOKEEPER_KAFKA, Interruption::Killed, Sample(3, 0));
     interrupt_host_restore(KRAFT, Interruption::Killed, Sample(3, 2));
 }
 
 #[test]
-fn a_restored_host_converges_after_a_failure_of_any_step() {
+fn a_restored_host_converges_after_failures_of_sampled_steps() {
     interrupt_host_restore(
         ZOOKEEPER_KAFKA,
         Interruption::StepFault(StepFaultKind::Fails),

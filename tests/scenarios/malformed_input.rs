@@ -14,7 +14,7 @@ use sdtd_facts::FactsRequest;
 use sdtd_inventory::{
     FindingStyle, Findings, InventoryVariables, ReadContext, check_inventory, redact_inventory,
 };
-use sdtd_model::testing::property_config;
+use sdtd_testkit::property_config;
 
 use crate::support::golden::project_path;
 use crate::support::plans;
@@ -132,6 +132,7 @@ fn assert_no_hang<T>(work: impl FnOnce() -> T) -> T {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_inventory_causes_a_panic_and_every_finding_has_a_location() {
     let (texts, catalog) = (read_inventories(), plans::catalog());
     let env = InventoryVariables::from([("HOME".to_owned(), "/home/me".to_owned())]);

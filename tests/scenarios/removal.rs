@@ -316,6 +316,7 @@ async fn add_and_remove(service: &ServiceName, cuts: (Interruption, Sample)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_service_is_added_and_removed_although_runs_are_killed() {
     let built_in = Catalog::load(&[]).unwrap();
     let mut failed = Vec::new();
@@ -358,7 +359,8 @@ fn a_resumed_deploy_keeps_what_a_service_wrote_to_its_first_start_file() {
 }
 
 #[test]
-fn a_removal_converges_after_a_fault_in_any_step() {
+#[ignore = "slow"]
+fn a_removal_converges_after_faults_in_sampled_steps() {
     let service = "postgresql".parse().unwrap();
     for (kind, first) in [(StepFaultKind::Fails, 3), (StepFaultKind::LostAfter, 14)] {
         let cuts = (Interruption::StepFault(kind), Sample(29, first));
@@ -368,6 +370,7 @@ fn a_removal_converges_after_a_fault_in_any_step() {
 
 /// However far the deploy got, both ways out lead to a cluster without the new services.
 #[test]
+#[ignore = "slow"]
 fn an_interrupted_addition_is_undone_by_the_earlier_inventory_or_a_rollback() {
     let service = "postgresql".parse().unwrap();
     let without = inventory_without(&service, &plans::catalog());

@@ -36,13 +36,14 @@ const ZOOKEEPER_SERVICES: &str = "  zookeeper: { servers: LIST }\n  kafka: { bro
 const KRAFT_SERVICES: &str = "  kafka: { mode: kraft, controllers: LIST, brokers: LIST }\n";
 
 #[test]
-fn a_replacement_converges_after_the_run_is_killed_at_any_step() {
+#[ignore = "slow"]
+fn a_replacement_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_replacement(ZOOKEEPER_SERVICES, Interruption::Killed, Sample(6, 0));
     interrupt_replacement(KRAFT_SERVICES, Interruption::Killed, Sample(6, 1));
 }
 
 #[test]
-fn a_replacement_converges_after_a_failure_of_any_step() {
+fn a_replacement_converges_after_failures_of_sampled_steps() {
     interrupt_replacement(
         ZOOKEEPER_SERVICES,
         Interruption::StepFault(StepFaultKind::Fails),

@@ -61,6 +61,7 @@ async fn prepare(simulator: &mut Simulator, help: &str, advised: &Command) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_command_that_a_refusal_names_removes_its_cause() {
     let mut followed = 0;
     let mut dead_ends = Vec::new();

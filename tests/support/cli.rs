@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use sdtd_testkit::installation_advice;
+
 use super::events::Events;
 use super::harness::{is_switched_on, record_command};
 
@@ -129,9 +131,13 @@ impl RunningCommand {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .process_group(0);
-        let mut child = command
-            .spawn()
-            .unwrap_or_else(|error| panic!("can't start `{command_line}`: {error}"));
+        let mut child = command.spawn().unwrap_or_else(|error| {
+            let advice = installation_advice(&[&command.get_program().to_string_lossy()]);
+            panic!(
+                "can't start `{command_line}`: {error}\n{}",
+                advice.unwrap_or_default()
+            )
+        });
         let output = [
             OutputReader::start(child.stdout.take().unwrap()),
             OutputReader::start(child.stderr.take().unwrap()),

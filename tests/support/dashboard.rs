@@ -8,6 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use regex_lite::Regex;
+
+use sdtd_monitor::alert_kind::AlertKind;
+
 /// The password of the dashboards in tests.
 pub const PASSWORD: &str = "a-password-for-tests";
 /// The header that logs in with that password.
@@ -168,6 +172,42 @@ pub fn wait_for<T>(what: &str, seconds: u64, mut attempt: impl FnMut() -> Result
     }
 }
 
+/// The alerts that the machine which runs the tests can cause: local hosts and those of the lab
+/// share its processor, disks and sensors.
+const MACHINE_ALERTS: [AlertKind; 6] = [
+    AlertKind::DiskErrors,
+    AlertKind::DiskFilling,
+    AlertKind::HostHot,
+    AlertKind::HostOverloaded,
+    AlertKind::HostThrottled,
+    AlertKind::UnderVoltage,
+];
+
+/// Whether a line has the name of one of the [`MACHINE_ALERTS`].
+pub fn names_machine_alert(line: &str) -> bool {
+    let mut names = MACHINE_ALERTS.iter().map(|kind| format!("{kind:?}"));
+    names.any(|name| line.contains(&name))
+}
+
+/// Waits until a page reports no outage and no problem with a partition. Its banner shows the most
+/// severe alert, so one of the [`MACHINE_ALERTS`] or about a metric is as good as none.
+pub fn wait_until_page_is_healthy(mut read_page: impl FnMut() -> String) {
+    let accepted_kinds = MACHINE_ALERTS.iter().chain([&AlertKind::MetricAboveLimit]);
+    let mut patterns = vec!["All is well".to_owned()];
+    patterns.extend(accepted_kinds.map(|kind| {
+        let sentence = kind.definition().sentence;
+        sentence.replace("{subject}", ".*").replace("{value}", ".*")
+    }));
+    let accepted = Regex::new(&patterns.join("|")).unwrap();
+
+    wait_for("all is well", 180, || {
+        let page = read_page();
+        let banner = page.rsplit("id=\"sentence\"").next().unwrap();
+        let sentence = banner.split("</p>").next().unwrap();
+        accepted.is_match(sentence).then_some(()).ok_or(page)
+    });
+}
+
 /// The `address:port` of a deployed dashboard, or of its load balancer.
 pub struct HostedDashboard(pub String);
 
@@ -247,9 +287,7 @@ impl WebhookReceiver {
             let about = received
                 .iter()
                 .filter_map(|line| line.strip_suffix(&format!(" {subject}")));
-            // The test machine itself may be overloaded or short of disk space.
-            let about = about
-                .filter(|line| !line.ends_with("HostOverloaded") && !line.ends_with("DiskFilling"));
+            let about = about.filter(|line| !names_machine_alert(line));
             about
                 .eq(expected.iter().copied())
                 .then_some(())

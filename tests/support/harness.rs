@@ -13,7 +13,6 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Mutex, Once};
 use std::time::Instant;
 
@@ -24,7 +23,7 @@ use super::golden::list_files_recursively;
 /// The number of error lines that a failure message shows of each host's log file.
 const SHOWN_ERRORS: usize = 3;
 
-/// What is recorded of the cluster test that is running. They run one at a time.
+/// What is recorded of the cluster test that is running. Only one runs at a time.
 static RECORDING: Mutex<Option<Recording>> = Mutex::new(None);
 
 thread_local! {
@@ -59,10 +58,8 @@ pub fn skip(reason: &str) -> ! {
 
 /// Ends a cluster test as ignored unless a program is installed.
 pub fn skip_unless_installed(program: &str) {
-    let script = format!("PATH=$PATH:/usr/sbin command -v {program}");
-    let lookup = Command::new("sh").args(["-c", &script]).output().unwrap();
-    if !lookup.status.success() {
-        skip(&format!("{program} is not installed"));
+    if let Some(advice) = sdtd_testkit::installation_advice(&[program]) {
+        skip(&advice);
     }
 }
 

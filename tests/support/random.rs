@@ -2,5 +2,5 @@
 
 /// Returns a generator seeded by `SDTD_SEED`, or else by a fixed number.
 pub fn seeded_rng() -> fastrand::Rng {
-    fastrand::Rng::with_seed(sdtd_model::testing::random_seed())
+    fastrand::Rng::with_seed(sdtd_testkit::random_seed())
 }

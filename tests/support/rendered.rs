@@ -9,7 +9,7 @@ use similar::{ChangeTag, TextDiff};
 use sdtd_catalog::Catalog;
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::Step;
+use sdtd_plan_model::{Plan, Step};
 
 use super::plans::bare_plan;
 
@@ -31,6 +31,11 @@ impl Rendered {
         memory: &BTreeMap<HostName, u64>,
     ) -> Self {
         let plan = bare_plan(cluster, catalog, memory).unwrap_or_else(|e| panic!("no plan: {e}"));
+        Self::of_host(&plan, host)
+    }
+
+    /// Keeps the steps of one host in a plan.
+    pub fn of_host(plan: &Plan, host: &HostName) -> Self {
         let batches = plan.waves.iter().flat_map(|wave| &wave.batches);
         let mut rendered = Self::default();
         for batch in batches.filter(|batch| &batch.host == host) {

@@ -26,6 +26,7 @@ pub struct Servers {
 impl Servers {
     /// Starts `count` servers, or returns why this machine can't.
     pub fn start(count: usize) -> Result<Self, String> {
+        sdtd_testkit::require_programs(&["sshd"]);
         let sshd = find_sshd().ok_or("there is no sshd")?;
         if !succeeds("unshare", &["--mount", "true"]) {
             return Err("mount name spaces can't be made".to_owned());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use include_dir::{Dir, DirEntry, include_dir};
 use tracing::debug;
 
 use sdtd_model::id::ServiceName;
@@ -17,9 +18,7 @@ pub const DESCRIPTOR_FILE: &str = "service.yaml";
 const MAX_TEXT_BYTES: u64 = 1 << 20;
 
 /// The files of `templates/`, which are part of the binary.
-#[derive(rust_embed::RustEmbed)]
-#[folder = "../../templates/"]
-struct EmbeddedTemplates;
+static TEMPLATES: Dir = include_dir!("$CARGO_MANIFEST_DIR/../../templates");
 
 /// The files of one folder, by path inside it.
 #[derive(Debug, Clone, Default)]
@@ -49,31 +48,35 @@ pub fn service_name_of_folder(dir: &Path) -> Result<ServiceName, CatalogError> {
 
 /// Returns the names of the built-in services, without reading any of their files.
 pub(crate) fn embedded_service_names() -> Result<Vec<ServiceName>, CatalogError> {
-    let mut names = Vec::new();
-    for path in EmbeddedTemplates::iter() {
-        if let Some((folder, DESCRIPTOR_FILE)) = path.split_once('/') {
-            names.push(service_name_of_folder(Path::new(folder))?);
-        }
-    }
-    Ok(names)
+    TEMPLATES
+        .dirs()
+        .filter(|dir| dir.contains(dir.path().join(DESCRIPTOR_FILE)))
+        .map(|dir| service_name_of_folder(dir.path()))
+        .collect()
 }
 
 /// Reads the folders in the binary whose names `is_wanted` accepts, with every file as text.
 pub(crate) fn read_embedded_folders(is_wanted: impl Fn(&str) -> bool) -> ServiceFolders {
     let mut folders = ServiceFolders::new();
-    for path in EmbeddedTemplates::iter() {
-        let Some((folder, rest)) = path.split_once('/').filter(|(name, _)| is_wanted(name)) else {
-            continue;
-        };
-        let Some(file) = EmbeddedTemplates::get(&path) else {
-            continue;
-        };
-
-        let text = String::from_utf8_lossy(&file.data).into_owned();
-        let files = folders.entry(folder.to_owned()).or_default();
-        files.texts.insert(rest.to_owned(), text);
+    for dir in TEMPLATES.dirs() {
+        if let Some(name) = file_name(dir.path()).filter(|name| is_wanted(name)) {
+            collect_embedded_files(dir, "", folders.entry(name).or_default());
+        }
     }
     folders
+}
+
+fn collect_embedded_files(dir: &Dir, prefix: &str, files: &mut ServiceFiles) {
+    for entry in dir.entries() {
+        let name = format!("{prefix}{}", file_name(entry.path()).unwrap_or_default());
+        match entry {
+            DirEntry::Dir(below) => collect_embedded_files(below, &format!("{name}/"), files),
+            DirEntry::File(file) => {
+                let text = String::from_utf8_lossy(file.contents()).into_owned();
+                files.texts.insert(name, text);
+            }
+        }
+    }
 }
 
 /// Reads each subfolder of `dir`.

@@ -40,8 +40,7 @@ const REFERENCES: &str = "references/";
 /// All services that sdtd can deploy, with the templates that they share and the fault drills.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
-    /// The cell of a built-in service is empty until it is used. `None` in it stands for an
-    /// invalid descriptor.
+    /// The cell of a built-in service is empty until it is used.
     services: BTreeMap<ServiceName, OnceLock<Option<ServiceFolder>>>,
     /// The shared templates by the path with which services name them: `_lib/NAME`.
     shared: Arc<BTreeMap<String, String>>,
@@ -158,18 +157,17 @@ impl Catalog {
         }
     }
 
-    /// Returns `None` if the descriptor is invalid, which tests rule out.
+    /// Returns `None` if the binary has no such folder. Tests rule out an invalid descriptor.
     fn parse_embedded(&self, name: &ServiceName) -> Option<ServiceFolder> {
         let (folder, files) =
             read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
         let dir = Path::new(EMBEDDED).join(folder);
         let parsed = ServiceFolder::parse(files, &dir, Arc::clone(&self.shared));
 
-        // A debug build reads `templates/` from disk, where a developer may have made a mistake.
-        debug_assert!(parsed.is_ok(), "{:?}", parsed.err().map(|e| e.to_string()));
-        parsed
-            .inspect_err(|error| debug!(%name, %error, "could not parse a built-in service"))
-            .ok()
+        // Only a developer who has just edited `templates/` gets here, and needs the reason.
+        let error = parsed.as_ref().err().map(ToString::to_string);
+        assert_eq!(error, None, "the built-in service `{name}` is not valid");
+        parsed.ok()
     }
 }
 

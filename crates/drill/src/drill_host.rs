@@ -251,8 +251,20 @@ mod tests {
     /// A supervisor as simple as can be: a process that does nothing, and its number.
     const CTL: &str = "#!/bin/sh\nd=${0%/*}\np=$(cat \"$d/pid\" 2>/dev/null)\ncase $1 in\n\
         pid) case $(ps -o stat= -p \"$p\") in '' | Z*) exit 1 ;; esac; echo \"$p\" ;;\n\
-        start) \"$0\" pid >/dev/null || { setsid sleep 60 </dev/null >/dev/null 2>&1 & echo $! >\"$d/pid\"; } ;;\n\
+        start) \"$0\" pid >/dev/null || { setsid sleep 600 </dev/null >/dev/null 2>&1 & echo $! >\"$d/pid\"; } ;;\n\
         stop) kill \"$p\" ;;\nesac\n";
+
+    /// The argument for which the tests' `sleep` waits for a file instead of the clock.
+    const MANUAL_TIMER: u64 = 4242;
+
+    /// Polls a condition; fails if it does not hold within a minute.
+    async fn wait_until(description: &str, condition: impl AsyncFn() -> bool) {
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+        while !condition().await {
+            assert!(tokio::time::Instant::now() < deadline, "{description}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
 
     /// A host of the inventory.
     struct Host {
@@ -262,6 +274,7 @@ mod tests {
 
     impl Host {
         async fn new() -> Self {
+            sdtd_testkit::require_programs(&["ps"]);
             let folder = tempfile::tempdir().unwrap();
             let channel = CommandChannel::Local(LocalMachine);
             let remote = RemoteHost::Shell(ShellHost::new("pi1", channel));
@@ -303,7 +316,7 @@ mod tests {
         fn has_timer(&self) -> bool {
             let own = self.folder.path().display().to_string();
             let ran = std::process::Command::new("ps")
-                .args(["-eo", "args"])
+                .args(["-eww", "-o", "args"])
                 .output();
             let text = String::from_utf8_lossy(&ran.unwrap().stdout).into_owned();
             text.lines().any(|l| l.contains(&own) && l.contains("/end"))
@@ -311,6 +324,29 @@ mod tests {
 
         fn has_fault(&self) -> bool {
             self.folder.path().join("run/kept").exists()
+        }
+
+        /// Pauses the unit `one`, with a timer that only [`Self::expire_timer`] ends.
+        async fn pause_with_manual_timer(&self) {
+            let folder = self.folder.path().display();
+            let sleep = format!(
+                "#!/bin/sh\n[ \"$1\" = {MANUAL_TIMER} ] || exec /bin/sleep \"$1\"\n\
+                 while [ -d '{folder}' ] && [ ! -e '{folder}/expired' ]; do /bin/sleep 0.1; done\n"
+            );
+            // A child writes the file: another test's fork must not inherit it open (ETXTBSY).
+            let install = format!(
+                "mkdir '{folder}/bin'\ncat >'{folder}/bin/sleep' <<'END'\n{sleep}END\n\
+                 chmod +x '{folder}/bin/sleep'\nPATH='{folder}/bin':$PATH\n"
+            );
+
+            let fault = order(FaultSpec::Pause, &["one"]);
+            let begin = self.site().begin_script("a", &fault, MANUAL_TIMER).unwrap();
+            let script = install + &begin;
+            self.site().run_script(&script, WITHIN).await.unwrap();
+        }
+
+        fn expire_timer(&self) {
+            std::fs::write(self.folder.path().join("expired"), "").unwrap();
         }
     }
 
@@ -331,7 +367,7 @@ mod tests {
             units: units.iter().map(|unit| (*unit).to_owned()).collect(),
             own_ports: vec![9092, 2181],
             other_ports: vec![9092],
-            seconds: 10,
+            seconds: 300,
             patience: Duration::ZERO,
         }
     }
@@ -370,15 +406,10 @@ mod tests {
             .begin_fault("a", &order(FaultSpec::PowerOff, &["one", "two"]))
             .await
             .unwrap();
-        let mut down = host.look().await;
-        for _ in 0..50 {
-            if down.values().all(Option::is_none) {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            down = host.look().await;
-        }
-        assert_eq!((down["one"], down["two"]), (None, None));
+        wait_until("both units are down", async || {
+            host.look().await.values().all(Option::is_none)
+        })
+        .await;
         assert!(host.site().end_fault().await.unwrap());
         let after = host.look().await;
         for unit in ["one", "two"] {
@@ -392,48 +423,28 @@ mod tests {
     #[tokio::test]
     async fn a_fault_that_nobody_ends_ends_by_itself() {
         let host = Host::new().await;
-        let text = host
-            .site()
-            .begin_script("a", &order(FaultSpec::Pause, &["one"]), 3);
-        host.site()
-            .run_script(&text.unwrap(), WITHIN)
-            .await
-            .unwrap();
+        host.pause_with_manual_timer().await;
         assert_eq!(host.look().await["one"].unwrap().state, 'T');
-        for _ in 0..100 {
-            if !host.has_fault() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        assert!(!host.has_fault());
+
+        host.expire_timer();
+
+        wait_until("the fault ends", async || !host.has_fault()).await;
         assert_ne!(host.look().await["one"].unwrap().state, 'T');
     }
 
     #[tokio::test]
     async fn a_timer_leaves_the_fault_of_a_later_drill_alone() {
         let host = Host::new().await;
-        let text = host
-            .site()
-            .begin_script("a", &order(FaultSpec::Pause, &["one"]), 1);
-        host.site()
-            .run_script(&text.unwrap(), WITHIN)
-            .await
-            .unwrap();
+        host.pause_with_manual_timer().await;
         assert!(host.site().end_fault().await.unwrap());
-        // A process that was ended may be listed for a moment.
-        for _ in 0..50 {
-            if !host.has_timer() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        assert!(!host.has_timer(), "it went with the fault");
+        wait_until("the timer ends with its fault", async || !host.has_timer()).await;
+
         host.site()
             .begin_fault("b", &order(FaultSpec::Pause, &["two"]))
             .await
             .unwrap();
-        tokio::time::sleep(Duration::from_millis(2500)).await;
+        host.expire_timer();
+        tokio::time::sleep(Duration::from_millis(1500)).await;
         assert_eq!(host.look().await["two"].unwrap().state, 'T');
         assert!(host.site().end_fault().await.unwrap());
     }

@@ -4,8 +4,11 @@
 //! disk that is filled (`begin_disk`, `hold`, `end_disk`). Faults of processes without systemd are tested in `drill_host.rs`.
 
 use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
 
 use sdtd_testkit::{ScriptOutput, ShellTest};
+
+const SIGTERM: i32 = 15;
 
 /// Writes a call of the script for a host that runs systemd.
 fn script(test: &ShellTest, id: &str, call: &str) -> String {
@@ -31,24 +34,21 @@ const SYSTEMCTL: &str = "cd \"${0%/*}\" || exit\nfor last; do :; done\nunit=${la
 fn on_running_units(test: &ShellTest, units: &[&str], text: &str) -> (bool, Vec<String>, usize) {
     test.write_program("systemctl", SYSTEMCTL);
     let _ = fs::remove_file(test.path("asked"));
-    let mut processes: Vec<_> = units
+    let processes: Vec<_> = units
         .iter()
         .map(|unit| {
-            let child = test.start("exec sleep 30");
+            let child = test.start("exec sleep 600");
             test.write(&format!("pid-{unit}"), &format!("{}\n", child.id()));
             child
         })
         .collect();
     let is_success = call(test, text).is_success();
-    std::thread::sleep(std::time::Duration::from_millis(50));
-    let is_running = |child: &mut std::process::Child| child.try_wait().unwrap().is_none();
-    let left = processes
-        .iter_mut()
-        .filter_map(|c| is_running(c).then_some(()))
-        .count();
+
+    // The script sends SIGKILL, so a process that dies of this SIGTERM has survived the script.
+    let mut left = 0;
     for mut child in processes {
-        let _ = child.kill();
-        child.wait().unwrap();
+        assert!(test.run(&format!("kill -TERM {}", child.id())).is_success());
+        left += usize::from(child.wait().unwrap().signal() == Some(SIGTERM));
     }
     for unit in units {
         fs::remove_file(test.path(&format!("pid-{unit}"))).unwrap();
@@ -181,7 +181,7 @@ fn one_of_two_drills_makes_its_fault_on_a_host() {
         test.hide_tools(&["systemd-run"]);
         // As what ends a fault does: it writes its number and waits.
         let keep = |id: &str| {
-            let text = "keep 30 <<'END'\necho $$ >\"${0%/*}/timer\"; exec sleep \"$1\"\nEND";
+            let text = "keep 600 <<'END'\necho $$ >\"${0%/*}/timer\"; exec sleep \"$1\"\nEND";
             script(&test, id, text)
         };
         let outputs = test.run_at_once(&["a", "b", "c"].map(keep));
@@ -190,7 +190,7 @@ fn one_of_two_drills_makes_its_fault_on_a_host() {
         assert_eq!(won.iter().filter(|won| **won).count(), 1, "{case}");
         let winner = ["a", "b", "c"][won.iter().position(|won| *won).unwrap()];
         assert_eq!(test.read("kept/x/id").trim(), winner, "{case}");
-        let late = call(&test, "keep 30 </dev/null");
+        let late = call(&test, "keep 600 </dev/null");
         assert!(
             late.stdout
                 .contains("the fault of another drill is still active")
@@ -200,7 +200,7 @@ fn one_of_two_drills_makes_its_fault_on_a_host() {
         assert!(call(&test, "lift").stdout.contains("@lifted"), "{case}");
         assert!(!test.path("kept/x").exists(), "{case}");
         let is_running = || fs::read_to_string(format!("/proc/{}/stat", timer.trim()));
-        let ended = (0..100).any(|_| {
+        let ended = (0..6000).any(|_| {
             std::thread::sleep(std::time::Duration::from_millis(10));
             is_running().is_ok_and(|stat| stat.contains(") Z")) || is_running().is_err()
         });

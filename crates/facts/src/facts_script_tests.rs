@@ -323,6 +323,7 @@ fn units_of_systemd_are_told_as_it_knows_them() {
 
 #[test]
 fn who_listens_is_told_with_and_without_the_tool_for_it() {
+    sdtd_testkit::require_programs(&["ss"]);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     for has_ss in [true, false] {

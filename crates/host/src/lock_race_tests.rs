@@ -114,6 +114,7 @@ fn dead_owner() -> LockOwner {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_runs_after_a_killed_one_never_both_get_the_lock() {
     let dead = dead_owner();
     let shells = installed_shells();

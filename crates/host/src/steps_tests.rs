@@ -292,7 +292,7 @@ fn variables_of_a_step_are_for_that_step_only() {
         let steps = [
             once_step(&test, "first", "hook", &[("A", "it's a"), ("B", "b")]),
             once_step(&test, "second", "hook", &[("A", "c")]),
-            unit_step(UnitChange::Start),
+            unit_step(UnitChange::Start, 60),
         ];
         let (answers, said) = run_steps(&test, &steps);
         assert_eq!(answers.len(), 3, "{said}");
@@ -328,12 +328,12 @@ fn a_step_waits_for_a_run_that_was_cut_off_and_is_still_at_it() {
 #[test]
 fn a_step_tells_why_it_failed_and_that_it_took_too_long() {
     for test in ShellTest::in_each_shell() {
-        for (does, said) in [
-            ("echo why; exit 3", "why"),
-            ("exec sleep 5", "it was not finished within 1 s"),
+        for (does, limit, said) in [
+            ("echo why; exit 3", 60, "why"),
+            ("exec sleep 60", 1, "it was not finished within 1 s"),
         ] {
             test.write_program("hook", does);
-            let out = call(&test, "once done '' 1 ./hook true");
+            let out = call(&test, &format!("once done '' {limit} ./hook true"));
             assert_eq!(out.code, Some(1));
             let complaint = &out.stderr;
             // Some shells say for themselves that a program was ended.
@@ -343,21 +343,25 @@ fn a_step_tells_why_it_failed_and_that_it_took_too_long() {
     }
 }
 
-fn unit_step(to: UnitChange) -> Step {
+fn unit_step(to: UnitChange, within: u64) -> Step {
     Step::Unit {
         unit: "vault-shard".to_owned(),
         to,
-        within: 1,
+        within,
     }
 }
 
 /// Changes a unit where `systemctl` answers so. Returns the words that it was called with, and the step's answers.
 fn change_unit(test: &ShellTest, to: UnitChange, cases: &str) -> (String, Vec<String>) {
+    run_unit_step(test, unit_step(to, 60), cases)
+}
+
+fn run_unit_step(test: &ShellTest, step: Step, cases: &str) -> (String, Vec<String>) {
     let place = test.folder().display();
     let tool = format!("cd '{place}'\necho \"$1\" >>said\ncase $1 in\n{cases}\nesac");
     test.write_program("systemctl", &tool);
     let _ = fs::remove_file(test.path("said"));
-    let (answers, _) = run_steps(test, &[unit_step(to)]);
+    let (answers, _) = run_steps(test, &[step]);
     (test.read("said").replace('\n', " "), answers)
 }
 
@@ -376,7 +380,7 @@ fn a_unit_that_does_not_stop_in_time_is_killed_whatever_it_is_stopped_for() {
             ),
         ] {
             let _ = fs::remove_file(test.path("killed"));
-            let (said, answers) = change_unit(&test, to, slow);
+            let (said, answers) = run_unit_step(&test, unit_step(to, 1), slow);
             assert_eq!(
                 (said, answers),
                 (wanted, vec!["@sdtd 1 changed".to_owned()])

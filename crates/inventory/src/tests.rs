@@ -10,7 +10,7 @@ use proptest::prelude::{Strategy, any, proptest};
 use proptest::sample::Index;
 
 use sdtd_catalog::Catalog;
-use sdtd_model::testing::property_config;
+use sdtd_testkit::property_config;
 
 use super::*;
 use crate::yaml::tree::SourceSpan;
@@ -185,6 +185,7 @@ fn mutated(text: &str) -> impl Strategy<Value = String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_text_gives_a_cluster_or_findings_with_a_place() {
     let (catalog, env) = (wider(), env());
     let context = ReadContext {
@@ -264,6 +265,7 @@ fn measure_check(text: &str, context: &ReadContext) -> Duration {
 }
 
 #[test]
+#[ignore = "slow"]
 fn checking_a_hostile_inventory_takes_linear_time() {
     let (catalog, env) = (wider(), env());
     let context = ReadContext {

@@ -29,8 +29,6 @@ pub mod retry;
 pub mod secret;
 pub mod security;
 mod stop;
-#[cfg(any(test, feature = "testing"))]
-pub mod testing;
 pub mod text_for_people;
 pub mod units;
 

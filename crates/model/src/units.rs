@@ -311,10 +311,10 @@ impl de::Visitor<'_> for QuantityVisitor {
 mod tests {
     use proptest::prelude::*;
     use proptest::sample::select;
+    use sdtd_testkit::property_config;
 
     use super::SizeBase::{Binary, Decimal};
     use super::*;
-    use crate::testing::property_config;
 
     #[test]
     fn the_base_decides_only_units_without_an_i() {

@@ -90,6 +90,7 @@ async fn only_valid_certificates_of_the_cluster_are_accepted() {
 }
 
 fn git(folder: &Path, args: &[&str]) {
+    sdtd_testkit::require_programs(&["git"]);
     assert!(
         Command::new("git")
             .args(args)

@@ -4,6 +4,8 @@
 //! - [`ShellTest`] runs a script in every shell that a host may have, with stand-ins for programs.
 //! - [`fake_host`] has hosts in memory, on which scenarios run plans and inject faults.
 //! - [`CollectedEvents`] keeps the events of a run.
+//! - [`require_programs`] names the package of a program that is missing.
+//! - [`property_config`] and [`random_seed`] make random tests repeatable.
 //!
 //! This crate uses `host` and the crates below it. Their own unit tests can use [`ShellTest`], but
 //! nothing here that has one of their types: such tests are built with a second copy of their
@@ -11,7 +13,11 @@
 
 mod collected_events;
 pub mod fake_host;
+mod programs;
+mod random;
 mod shell;
 
 pub use collected_events::CollectedEvents;
+pub use programs::{installation_advice, require_default_programs, require_programs};
+pub use random::{property_config, random_seed};
 pub use shell::{ScriptOutput, ShellTest, installed_shells, shell_command};

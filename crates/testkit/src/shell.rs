@@ -16,16 +16,16 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Tries `dash`, `busybox sh` and `bash --posix`; returns the commands that work, plus `sh` unless that is dash.
+/// Returns the commands `dash`, `busybox sh` and `bash --posix`, plus `sh` unless that is dash.
+///
+/// # Panics
+/// If one of these shells is not installed.
 #[must_use]
 pub fn installed_shells() -> Vec<Vec<&'static str>> {
+    crate::require_programs(&["dash", "busybox", "bash"]);
     let sh = fs::canonicalize("/bin/sh").unwrap();
     let is_dash = sh.ends_with("dash");
     let mut shells = vec![vec!["dash"], vec!["busybox", "sh"], vec!["bash", "--posix"]];
-    shells.retain(|shell| {
-        let tried = shell_command(shell).args(["-c", ":"]).output();
-        tried.is_ok_and(|out| out.status.success())
-    });
     if !is_dash {
         shells.push(vec!["sh"]);
     }
@@ -35,8 +35,9 @@ pub fn installed_shells() -> Vec<Vec<&'static str>> {
 /// Returns a command that starts one of [`installed_shells`]. The caller adds the script.
 #[must_use]
 pub fn shell_command(shell: &[&str]) -> Command {
-    let mut command = Command::new(shell[0]);
-    command.args(&shell[1..]);
+    // A shell can't trap a signal that it inherits as ignored, as under `nohup cargo test`.
+    let mut command = Command::new("/usr/bin/env");
+    command.arg("--default-signal").args(shell);
     command
 }
 

@@ -31,6 +31,7 @@ fn a_server_is_behind_only_while_another_one_answers_with_a_newer_point() {
         ("{'own': 0}", "is current"),
         ("{'a': 5, 'b': 5}", "does not answer"),
     ];
+    sdtd_testkit::require_programs(&["python3"]);
     for (newest, state) in cases {
         test.write("case.py", &format!("newest = {newest}\n{NEXT_STATE}"));
         let output = test.run("exec python3 -B case.py");

@@ -15,6 +15,7 @@ fn folder_with_script() -> ShellTest {
 
 /// Runs a Python program with `sleep` disabled.
 fn run_python(test: &ShellTest, program: &str) -> ScriptOutput {
+    sdtd_testkit::require_programs(&["python3"]);
     let no_waits = "import control\ncontrol.time.sleep = lambda seconds: 0\n";
     test.write("case.py", &format!("{no_waits}{program}"));
     test.run("exec python3 -B case.py")

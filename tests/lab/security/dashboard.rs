@@ -1,10 +1,8 @@
 //! The service `dashboard` while security is switched on: it sees what it needs, and its
 //! certificate can do no more.
 
-use crate::lab::dashboard::wait_until_page_is_healthy;
 use crate::support::cli::{CommandOutput, path_str};
-use crate::support::dashboard::HostedDashboard;
-use crate::support::dashboard::PASSWORD;
+use crate::support::dashboard::{HostedDashboard, PASSWORD, wait_until_page_is_healthy};
 use crate::support::lab::{Lab, address};
 
 use super::cluster::{SecuredCluster, USERS};

@@ -30,7 +30,7 @@ impl Bench {
         let cli = Cli::new();
         let first = 20 + 3 * cluster_index(&cli);
         let addresses = [1, 2].map(|n| address(first + n, 0));
-        // Cargo's library path would give kcat our own build of librdkafka, which lacks most codecs.
+        // With `rdkafka`, cargo's library path would give kcat our librdkafka, which lacks most codecs.
         let [n1, n2] = &addresses;
         let prelude = format!("unset LD_LIBRARY_PATH; N1={n1} N2={n2}\n{prelude}");
         Self {

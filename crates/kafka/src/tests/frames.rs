@@ -28,7 +28,7 @@ fn broker(answer: impl Fn(&Asked) -> Option<Vec<u8>> + Send + Sync + 'static) ->
     })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_highest_common_version_is_used() {
     let fake = broker(|asked| {
         assert_eq!(asked.version, 9);
@@ -55,7 +55,7 @@ async fn the_highest_common_version_is_used() {
     assert!(!connection.is_broken());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cap_is_kept_and_may_leave_nothing_in_common() {
     let fake = broker(|asked| {
         assert_eq!(asked.version, 4);
@@ -72,7 +72,7 @@ async fn a_cap_is_kept_and_may_leave_nothing_in_common() {
     assert!(matches!(none, Err(BrokerError::Unsupported { .. })));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_knows_only_the_first_version_is_asked_again() {
     let fake = Fake::new(|asked| {
         Some(match (asked.key, asked.version) {
@@ -93,7 +93,7 @@ async fn a_broker_that_knows_only_the_first_version_is_asked_again() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bytes_after_the_answer_are_let_pass() {
     let fake = broker(|asked| {
         let whole = asked.answer(&metadata());
@@ -111,7 +111,7 @@ async fn bytes_after_the_answer_are_let_pass() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_cut_off_anywhere_is_an_error() {
     let length = broker(|asked| Some(asked.answer(&metadata())));
     let whole = {
@@ -135,7 +135,7 @@ async fn an_answer_cut_off_anywhere_is_an_error() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_cut_off_anywhere_is_an_error() {
     for cut in 0..40 {
         let fake = Fake::new(move |asked| {
@@ -180,7 +180,7 @@ async fn only_forwarded_requests_wait_until_a_kraft_broker_gives_up_on_its_contr
     assert_eq!(time_until_timeout(zookeeper, &forwarded).await, 10);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frames_of_no_sane_length_are_refused_unread() {
     for length in [-1_i32, 0, 3, (32 << 20) + 1, i32::MAX, i32::MIN] {
         let fake = broker(move |_| Some(length.to_be_bytes().to_vec()));
@@ -199,7 +199,7 @@ async fn frames_of_no_sane_length_are_refused_unread() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_to_another_request_is_refused() {
     let fake = broker(|asked| {
         let mut frame = asked.answer(&metadata());
@@ -215,7 +215,7 @@ async fn an_answer_to_another_request_is_refused() {
     assert!(connection.is_broken());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_protocol_is_no_broker() {
     let other: [&'static [u8]; 4] = [
         b"HTTP/1.1 400 Bad Request\r\n\r\n",
@@ -234,7 +234,7 @@ async fn another_protocol_is_no_broker() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn silence_ends_in_time_and_spoils_the_connection() {
     let fake = broker(|_| Some(Vec::new()));
     let mut connection = fake.connect().await.unwrap();

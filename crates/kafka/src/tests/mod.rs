@@ -7,12 +7,12 @@ mod health;
 mod limits;
 mod live;
 mod messaging;
-#[cfg(feature = "rdkafka")]
-mod mock;
 mod moves;
 mod moving;
 mod outage;
 mod probe;
+#[cfg(feature = "rdkafka")]
+mod rdkafka_mock;
 mod recorded_moves;
 mod routing;
 mod slow_controller;

@@ -236,7 +236,7 @@ impl MessageExchange for HalfDeaf {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_hangs_is_named_and_the_topic_deleted() {
     let (client, deleted) = with_codes(Codes::default());
     let report = run_message_probe(&client, &HalfDeaf, Duration::from_millis(20))
@@ -258,7 +258,7 @@ async fn a_broker_that_hangs_is_named_and_the_topic_deleted() {
     assert_eq!(*deleted.lock().unwrap(), ["group", "topic"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_whose_offsets_topic_is_broken_is_not_good() {
     let coordinator = ResponseError::CoordinatorNotAvailable.code();
     let (client, deleted) = with_codes(Codes {
@@ -274,7 +274,7 @@ async fn a_cluster_whose_offsets_topic_is_broken_is_not_good() {
     assert_eq!(*deleted.lock().unwrap(), ["topic"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_topic_is_deleted_though_making_it_seemed_to_fail() {
     let (client, deleted) = with_codes(Codes {
         topic: ResponseError::UnknownServerError.code(),
@@ -287,7 +287,7 @@ async fn the_topic_is_deleted_though_making_it_seemed_to_fail() {
     assert_eq!(*deleted.lock().unwrap(), ["group", "topic"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_probe_goes_on_if_its_topic_appears_after_a_timeout() {
     let (client, _) = with_codes(Codes {
         topic: ResponseError::RequestTimedOut.code(),

@@ -73,7 +73,7 @@ fn topic() -> NewTopic {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_bootstrap_broker_is_tried() {
     let mut fake = Fake::new(|asked| {
         Some(match asked.key {
@@ -90,7 +90,7 @@ async fn every_bootstrap_broker_is_tried() {
     assert_eq!(*fake.dialled.lock().unwrap(), [7, 8, 3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn when_nobody_answers_each_is_named() {
     let mut fake = Fake::new(|_| None);
     fake.down = vec![7];
@@ -102,7 +102,7 @@ async fn when_nobody_answers_each_is_named() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_next_controller_is_asked_when_it_has_moved() {
     let asked_for = AtomicUsize::new(0);
     let fake = Fake::new(move |asked| {
@@ -120,7 +120,7 @@ async fn the_next_controller_is_asked_when_it_has_moved() {
     client.create_topics(&[topic()]).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_controller_on_a_host_that_is_off_is_asked_for_anew() {
     let asked_for = AtomicUsize::new(0);
     let fake = Fake::new(move |asked| {
@@ -139,7 +139,7 @@ async fn a_controller_on_a_host_that_is_off_is_asked_for_anew() {
     client.create_topics(&[topic()]).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_refusal_is_told_and_not_repeated() {
     let fake = Fake::new(|asked| {
         Some(match asked.key {
@@ -156,7 +156,7 @@ async fn another_refusal_is_told_and_not_repeated() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_connection_closed_while_idle_is_replaced() {
     let asked_for = AtomicUsize::new(0);
     let fake = Fake::new(move |asked| match asked.key {
@@ -170,7 +170,7 @@ async fn a_connection_closed_while_idle_is_replaced() {
     assert_eq!(*fake.dialled.lock().unwrap(), [1, 1]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unknown_broker_is_said_to_be_one() {
     let fake = Fake::new(|asked| {
         Some(match asked.key {
@@ -183,7 +183,7 @@ async fn an_unknown_broker_is_said_to_be_one() {
     assert!(matches!(error, BrokerError::UnknownBroker(9)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_quorum_knows_the_controller_better_than_the_metadata() {
     for (code, expected) in [(0, Some(101)), (35, Some(2))] {
         let fake = Fake::new(move |asked| {

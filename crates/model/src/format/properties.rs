@@ -101,6 +101,10 @@ fn split_entry(line: &str) -> (&str, &str) {
 /// Resolves the escapes in a key or a value of a properties file.
 #[must_use]
 pub fn unescape(text: &str) -> String {
+    if !text.contains('\\') {
+        return text.to_owned();
+    }
+
     // Java escapes UTF-16 units, so one character may be two escapes.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut rest = text.chars();

@@ -102,9 +102,10 @@ async fn maven_is_run_again_after_it_has_lost_the_network() {
     assert_eq!(calls.matches(" -U").count(), 3, "{calls}");
 }
 
-/// Slow and dependent on this machine: needs mvn and a repository it can reach.
+/// Needs the repository of the user's Maven settings, as the quick start does.
 #[tokio::test]
 async fn real_jars_are_assembled() {
+    sdtd_testkit::require_programs(&["mvn"]);
     let lock = locks().into_iter().find_map(|(_, text)| {
         let line = text
             .lines()
@@ -119,12 +120,7 @@ async fn real_jars_are_assembled() {
     }];
     let mut hashes = Vec::new();
     for _ in 0..2 {
-        let bench = Bench::new();
-        match bench.resolve(&wanted).await {
-            Ok(got) => hashes.push(got.sha256),
-            Err(PackageError::NotFound { .. }) => return, // no repository can be reached here
-            Err(error) => panic!("{error}"),
-        }
+        hashes.push(Bench::new().resolve(&wanted).await.unwrap().sha256);
     }
     assert_eq!(hashes[0], hashes[1]);
 }
@@ -141,10 +137,21 @@ async fn the_own_program_is_refused_for_another_architecture() {
     assert!(error.help().unwrap().contains("`scripts/release armhf`"));
 }
 
+/// Returns the major version of the JDK in the `PATH`: 17 on Debian 12, 21 on Debian 13.
+fn installed_java_version() -> String {
+    sdtd_testkit::require_programs(&["jlink"]);
+    let jlink = std::process::Command::new("jlink")
+        .arg("--version")
+        .output();
+    let version = String::from_utf8(jlink.unwrap().stdout).unwrap();
+    version.trim().split(['.', '-']).next().unwrap().to_owned()
+}
+
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_runtime_of_the_local_jdk_is_linked() {
     let bench = Bench::new();
-    let mut wanted = request("java", "17");
+    let mut wanted = request("java", &installed_java_version());
     wanted.arch = CpuArchitecture::current().unwrap();
     wanted.sources = vec![PackageSource::Jlink {
         modules: vec!["java.base".into()],

@@ -1,6 +1,6 @@
 //! Which place a package is taken from, and what is said where none has it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::super::testing::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 use super::super::*;
@@ -70,24 +70,23 @@ async fn a_silent_network_is_waited_for_once() {
     let far = format!("http://{address}/k.tgz");
     let mut held = Vec::new();
     for _ in 0..600 {
-        match std::net::TcpStream::connect_timeout(&address, Duration::from_millis(50)) {
+        match std::net::TcpStream::connect_timeout(&address, Duration::from_secs(1)) {
             Ok(stream) => held.push(stream),
             Err(_) => break,
         }
     }
     let bench = Bench::new();
     let mut wanted = request("mill", "3.9.1");
-    let started = Instant::now();
     wanted.sources = vec![archive(far.clone(), None)];
-    bench.resolve(&wanted).await.unwrap_err();
-    let first = started.elapsed();
-    assert!(first < Duration::from_secs(60), "{first:?}");
+    let first = tokio::time::timeout(Duration::from_secs(60), bench.resolve(&wanted));
+    first.await.unwrap().unwrap_err();
+
+    // With an empty queue, another attempt would connect.
+    listener.set_nonblocking(true).unwrap();
+    while listener.accept().is_ok() {}
     wanted.version = "2".into();
-    let again = Instant::now();
     bench.resolve(&wanted).await.unwrap_err();
-    // It was not asked again.
-    let again = again.elapsed();
-    assert!(again < first / 2, "{again:?} after {first:?}");
+    assert!(listener.accept().is_err(), "the server was asked again");
 }
 
 #[tokio::test]

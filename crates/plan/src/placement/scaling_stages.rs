@@ -267,7 +267,7 @@ fn push_stage(
     next: Placement,
     role: &RoleRef,
 ) -> Placement {
-    debug_assert!(is_safe_member_change(
+    assert!(is_safe_member_change(
         &current_placement.members_of(role).collect(),
         &next.members_of(role).collect()
     ));

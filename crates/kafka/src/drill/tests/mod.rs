@@ -1,7 +1,7 @@
 //! Each oracle, on what is good and on each of its unsafe cases.
 
-#[cfg(feature = "rdkafka")]
-mod clients;
 mod healed;
 mod oracle;
+#[cfg(feature = "rdkafka")]
+mod rdkafka_clients;
 mod record;

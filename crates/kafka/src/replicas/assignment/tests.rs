@@ -228,6 +228,7 @@ fn growing_moves_the_lower_bound_and_no_replica_more() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_changes_moves_as_few_as_an_exact_solver_does() {
     let mut rng = seeded_rng();
     for n in 0..10_000 {
@@ -243,6 +244,7 @@ fn whatever_changes_moves_as_few_as_an_exact_solver_does() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_units_as_few_move_as_an_exact_solver_moves() {
     let mut rng = seeded_rng();
     let mut compared = 0;

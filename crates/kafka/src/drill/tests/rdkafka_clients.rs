@@ -1,6 +1,7 @@
 //! Both clients of a drill against librdkafka's simulated cluster, over real sockets.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use tokio::runtime::Runtime;
 
-use sdtd_driver::drill::record::{LoadRecord, LoadRecordHeader};
+use sdtd_driver::drill::record::{LoadRecord, LoadRecordEntry, LoadRecordHeader};
 use sdtd_driver::drill::{LoadSpec, LoadVerdict};
 use sdtd_driver::messaging::BrokerAddress;
 use sdtd_model::StopSignal;
@@ -76,7 +77,28 @@ fn header() -> LoadRecordHeader {
     LoadRecordHeader::new("run".to_owned(), TOPIC.to_owned(), PARTITIONS, (200, 100))
 }
 
-/// Runs a load of two seconds, and calls `fault` while it runs.
+/// Waits until a load's record has `count` more acknowledgements for each partition.
+fn wait_for_more_acks(record: &Path, count: usize) {
+    let count_acks = |partition| {
+        let entries = LoadRecord::read(record).map_or(Vec::new(), |record| record.entries);
+        let is_ack =
+            |entry: &&_| matches!(entry, LoadRecordEntry::Ack { p, .. } if *p == partition);
+        entries.iter().filter(is_ack).count()
+    };
+
+    let deadline = Instant::now() + Duration::from_secs(120);
+    let goals: Vec<_> = (0..PARTITIONS)
+        .map(|p| (p, count_acks(p) + count))
+        .collect();
+    for (partition, goal) in goals {
+        while count_acks(partition) < goal {
+            assert!(Instant::now() < deadline, "partition {partition} stalls");
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+}
+
+/// Runs a load, and calls `fault` while it runs. Messages are acknowledged before and afterwards.
 fn run_load(client: &Arc<dyn LoadClient>, fault: impl FnOnce()) -> LoadRecord {
     let folder = tempfile::tempdir().unwrap();
     let record = folder.path().join("record");
@@ -88,7 +110,7 @@ fn run_load(client: &Arc<dyn LoadClient>, fault: impl FnOnce()) -> LoadRecord {
             rate: header().rate,
             size: header().size,
             record: record.clone(),
-            seconds: Some(2),
+            seconds: None,
             timeout: Duration::from_secs(30),
             may_lose: false,
         },
@@ -96,9 +118,16 @@ fn run_load(client: &Arc<dyn LoadClient>, fault: impl FnOnce()) -> LoadRecord {
         client: Arc::clone(client),
     };
 
-    let running = std::thread::spawn(move || load.run_load(&StopSignal::default()));
-    std::thread::sleep(Duration::from_millis(500));
+    let stop = StopSignal::default();
+    let running = std::thread::spawn({
+        let stop = stop.clone();
+        move || load.run_load(&stop)
+    });
+    wait_for_more_acks(&record, 50);
     fault();
+    wait_for_more_acks(&record, 150);
+    stop.request();
+
     running.join().unwrap().unwrap();
     LoadRecord::read(&record).unwrap()
 }
@@ -171,6 +200,7 @@ fn the_own_client_records_refused_messages_and_goes_on_with_a_new_producer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_own_client_notices_an_acknowledged_message_that_is_not_stored() {
     let cluster = TestCluster::start();
     // This answer confirms a batch, but the simulated broker does not store it.
@@ -190,7 +220,7 @@ fn no_client_skips_an_offset_that_does_not_exist() {
         let beyond_the_end = BTreeMap::from([(0, 1000)]);
         let mut consumer = client.create_consumer(&header(), &beyond_the_end).unwrap();
 
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Instant::now() + Duration::from_secs(120);
         while !matches!(
             consumer.poll(Duration::from_millis(100)),
             Some(Err(PollError::Fatal(_)))

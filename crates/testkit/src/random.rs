@@ -1,4 +1,4 @@
-//! What the property tests of all crates share. It is not in the binary.
+//! The seed and the settings that the random tests of all crates share.
 
 use proptest::test_runner::{Config, RngSeed};
 

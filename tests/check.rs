@@ -1,0 +1,44 @@
+//! Checks that are scripts, and take too long for every change.
+
+use std::process::{Command, Stdio};
+
+use crate::Level;
+use crate::support::cli::run_with_timeout;
+use crate::support::golden::project_path;
+use crate::support::harness::skip_unless_root;
+
+pub const TESTS: &[(Level, &str, fn())] = named_tests![
+    Long: dependencies,
+    Long: fuzz,
+    Long: lab_script,
+    Long: macos,
+    Long: site,
+];
+
+fn dependencies() {
+    run_script("scripts/lint dependencies");
+}
+
+fn fuzz() {
+    run_script("fuzz/run");
+}
+
+fn lab_script() {
+    skip_unless_root("to start the lab");
+    run_script("flock /tmp/sdtd-lab-user.lock lab/selftest");
+}
+
+fn macos() {
+    run_script("scripts/lint macos");
+}
+
+fn site() {
+    run_script("scripts/site");
+}
+
+fn run_script(script: &str) {
+    let mut command = Command::new("sh");
+    command.args(["-c", script]).current_dir(project_path(""));
+    // The first run of most of them builds a tool.
+    run_with_timeout(command.stdin(Stdio::null()), 2 * 3600).assert_success();
+}
