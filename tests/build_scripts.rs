@@ -130,6 +130,21 @@ fn names_select_tests_of_any_level_and_an_unknown_name_is_refused() {
 }
 
 #[test]
+fn tests_of_the_lab_are_refused_without_root() {
+    let script = TestScript::new();
+    script.0.write("tests", "quick::t1\nlab::t1");
+    let need = script.0.read("clone/scripts/need.sh") + "is_root() { false; }\n";
+    script.0.write("clone/scripts/need.sh", &need);
+
+    for arguments in ["--lab", "--full", "t1"] {
+        let refused = script.run(arguments);
+        assert!(refused.stderr.contains("needs root"), "{refused:?}");
+        assert_eq!(refused.code, Some(1));
+    }
+    assert_eq!(script.executed_tests("--full quick"), ["quick::t1"]);
+}
+
+#[test]
 fn a_failed_test_fails_the_script() {
     let script = TestScript::new();
     script.0.write("tests", "quick::fails");

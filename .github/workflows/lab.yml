@@ -26,12 +26,12 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup update stable
-      - run: sudo apt-get install -y debian-archive-keyring
+      - run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring
       - run: |
           read -ra arguments <<<"$ARGUMENTS"
           sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ./test "${arguments[@]}"
       - if: failure()
-        run: sudo chown -R "$USER" target/test-failures
+        run: sudo chown -R "$USER" target
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -59,7 +59,6 @@ fn kill_broker_under_load(services: &str) {
     let found = parse_verdict(&output);
     eprintln!("this machine: {found:#?}");
     assert!(found.good);
-    assert_eq!(found.client == "librdkafka", cfg!(feature = "rdkafka"));
     assert_eq!(found.rounds.len(), 3, "one reading under each replica");
     assert!(found.acked > 1000, "{}", found.acked);
     assert!(found.healed_ms.is_some());

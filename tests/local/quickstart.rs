@@ -39,6 +39,7 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
         output += &checkout.run(&format!("{prelude}\n{command}")).stdout;
     }
     assert!(output.contains("1 passed, 0 failed"), "no drill:\n{output}");
+    assert_eq!(output.contains("librdkafka"), cfg!(feature = "rdkafka"));
     assert_eq!(count_brokers(), 5);
 
     assert_json_is_compatible(&checkout, set_path);

@@ -29,7 +29,7 @@ impl Servers {
         sdtd_testkit::require_programs(&["sshd"]);
         let sshd = find_sshd().ok_or("there is no sshd")?;
         if !succeeds("unshare", &["--mount", "true"]) {
-            return Err("mount name spaces can't be made".to_owned());
+            return Err("this test needs root, to create mount namespaces".to_owned());
         }
 
         let folder = tempfile::tempdir().map_err(|e| e.to_string())?;

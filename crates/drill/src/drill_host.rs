@@ -357,6 +357,13 @@ mod tests {
                 let ctl = self.folder.path().join("units").join(unit).join("ctl");
                 let _ = std::process::Command::new(ctl).arg("stop").status();
             }
+            // A fault that failed to begin, or a failed test, leaves the timer's process group.
+            if let Ok(timer) = std::fs::read_to_string(self.folder.path().join("run/kept/timer")) {
+                let group = format!("-{}", timer.trim());
+                let _ = std::process::Command::new("kill")
+                    .args(["--", &group])
+                    .output();
+            }
         }
     }
 

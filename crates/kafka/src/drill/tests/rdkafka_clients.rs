@@ -200,7 +200,6 @@ fn the_own_client_records_refused_messages_and_goes_on_with_a_new_producer() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn the_own_client_notices_an_acknowledged_message_that_is_not_stored() {
     let cluster = TestCluster::start();
     // This answer confirms a batch, but the simulated broker does not store it.
