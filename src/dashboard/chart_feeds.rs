@@ -22,6 +22,8 @@ pub(super) struct FeedState {
     pub viewed_at: Instant,
     /// The next offset in each partition.
     pub offsets: BTreeMap<i32, i64>,
+    /// The highest timestamp that was read in each partition, in milliseconds since 1970.
+    pub newest_times_ms: BTreeMap<i32, i64>,
 }
 
 impl ChartFeed {
@@ -31,6 +33,7 @@ impl ChartFeed {
             problem: String::new(),
             viewed_at: Instant::now(),
             offsets: BTreeMap::new(),
+            newest_times_ms: BTreeMap::new(),
         }))
     }
 

@@ -113,6 +113,7 @@ impl FeedReader {
         let topic = topics.iter().find(|topic| topic.name == self.spec.topic);
         let topic = topic.ok_or_else(|| format!("there is no topic `{}`", self.spec.topic))?;
 
+        self.rewind_truncated_partitions(&*client, topic).await;
         let partitions = self.choose_offsets(&*client, topic, most_past).await;
         let options = ConsumerOptions {
             topic: topic.name.clone(),
@@ -130,6 +131,30 @@ impl FeedReader {
                 Err(ended.err().map(|problem| problem.cause).unwrap_or_default())
             }
             most_past = self.wait_until_outdated(&client, topic.partitions.len()) => Ok(most_past),
+        }
+    }
+
+    /// Goes back to the first message that is newer than all that were read. It lies before the
+    /// chart's offset if the partition has lost its end, and new messages got those offsets.
+    async fn rewind_truncated_partitions(&self, client: &dyn MessageClient, topic: &TopicInfo) {
+        let newest_times_ms = self.feed.lock().newest_times_ms.clone();
+        for partition in &topic.partitions {
+            let index = partition.index;
+            let (Some(leader), Some(time)) = (partition.leader, newest_times_ms.get(&index)) else {
+                continue;
+            };
+            let id = TopicPartition::new(&topic.name, index);
+            let position = LogPosition::Time(time.saturating_add(1));
+            let found = client
+                .find_offsets(leader, std::slice::from_ref(&id), position)
+                .await
+                .inspect_err(|problem| debug!(leader, cause = problem.cause, "no offset by time"))
+                .unwrap_or_default();
+
+            let mut state = self.feed.lock();
+            if let (Some(found), Some(known)) = (found.get(&id), state.offsets.get_mut(&index)) {
+                *known = (*known).min(*found);
+            }
         }
     }
 
@@ -160,6 +185,10 @@ impl FeedReader {
             let taken = (i128::from(count) * i128::from(most_past) / i128::from(total)) as i64;
             state.chart.counts.unread += (count - taken).unsigned_abs();
             state.offsets.insert(index, ends[&index] - taken);
+            if taken < count {
+                // The skipped messages are newer than those that were read, and no sign of a loss.
+                state.newest_times_ms.remove(&index);
+            }
         }
 
         let indexes = topic.partitions.iter().map(|partition| partition.index);
@@ -232,6 +261,12 @@ impl MessageSink for FeedSink<'_> {
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         let mut state = self.0.lock();
         state.offsets.insert(message.partition, message.offset + 1);
+        let time = message.content.timestamp_ms;
+        let newest = state
+            .newest_times_ms
+            .entry(message.partition)
+            .or_insert(time);
+        *newest = time.max(*newest);
         state.chart.add_message(&message.content, now_ms());
         ControlFlow::Continue(())
     }

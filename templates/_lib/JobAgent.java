@@ -11,6 +11,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.zip.ZipEntry;
 import java.util.zip.ZipOutputStream;
+import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.ObjectMapper;
@@ -33,7 +34,7 @@ abstract class JobAgent {
     /** The folder that has a folder for each job. */
     final String root = STORAGE + "/jobs";
     private final Properties references = new Properties();
-    private OutputStream upload;
+    private FSDataOutputStream upload;
 
     JobAgent() throws IOException {
         references.load(JobAgent.class.getResourceAsStream("/references.properties"));
@@ -228,6 +229,7 @@ abstract class JobAgent {
         }
         upload.write(part);
         if (part.length == 0) {
+            upload.hsync();
             upload.close();
             upload = null;
             storage.replaceFile(partial, run.file);

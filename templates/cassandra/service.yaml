@@ -102,7 +102,13 @@ roles:
     tls: {}
     # With a heap of 256 MiB a server takes 620 MiB.
     memory: { heap: { percent: 25, min: 256, max: 4096 }, overhead: 370 }
-    data: { marker: data/system, may_begin_anew: true, may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }] }
+    data:
+      marker: data/system
+      may_begin_anew: true
+      may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }]
+    power_cut_loss: >-
+      {% if config.commitlog_sync | default('periodic') == 'periodic' %}the writes of the last
+      {{ config.commitlog_sync_period | default('2 seconds') }} before it{% endif %}
     files:
       - { template: files/cassandra.yaml.j2, path: "{{ paths.config }}/cassandra.yaml" }
       - { template: files/cassandra-rackdc.properties, path: "{{ paths.config }}/cassandra-rackdc.properties" }

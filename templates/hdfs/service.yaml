@@ -247,6 +247,9 @@ roles:
     count: { key: { name: datanodes, default: 3 } }
     ports: { blocks: 9866, blocks-ipc: 9867, blocks-http: 9864 }
     memory: { heap: { percent: 8, min: 96, max: 1024, fixed_rule: true }, overhead: 120 }
+    power_cut_loss: >-
+      {{ 'the end of files that were still open' if config['dfs.datanode.synconclose'] | default(true) | string | lower == 'true'
+      else 'the writes of the last 30 seconds before it' }}
     data: { several_folders: true, marker: current/VERSION, may_reinitialize: [&whole { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"MissingBlocks" : (0),' } } } }] }
     files:
       - *site

@@ -438,6 +438,10 @@ roles:
       marker: meta.properties
       may_reinitialize: [{ driver: kafka/replaceable }]
       refill: { action: kafka/replicas, started: [{ tcp: client }] }
+    power_cut_loss: >-
+      {% if config['log.flush.interval.messages'] | default(0) | int != 1 %}the messages of the last
+      {{ (config['log.flush.interval.ms'] | default(2000) | int + config['log.flush.scheduler.interval.ms'] | default(1000) | int + 999) // 1000 }}
+      seconds before it{% endif %}
     files:
       - { template: files/server.properties.j2, path: "{{ paths.config }}/server{{ instance.suffix }}.properties", member_list: *voters, dynamic_keys: *live }
       - { template: files/log4j.properties.j2, path: "{{ paths.config ~ '/log4j' ~ instance.suffix ~ '.properties' if release.log == 'log4j.properties' else '' }}" }

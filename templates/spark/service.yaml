@@ -152,8 +152,11 @@ roles:
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
+      - { template: _lib/sync-writes.pl, path: "{{ paths.config ~ '/tools/sync-writes.pl' if service.storage == 'local' else '' }}", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
-    init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }]
+    init:
+      - { name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }
+      - { name: sync-state, hook: hooks/sync-state.sh, when: { storage: local } }
     run: &run
       jvm_options_before: -cp
       command:

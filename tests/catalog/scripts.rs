@@ -163,6 +163,7 @@ fn engine_scripts() -> BTreeMap<String, String> {
 
     let list = |name: &str| [format!("/{name}"), format!("/{name} 2")].into();
     let request = FactsRequest {
+        keys: list("key"),
         state: "/state".to_owned(),
         store: "/store".to_owned(),
         paths: list("path"),

@@ -39,6 +39,7 @@ mod migrate;
 mod package_relay;
 mod persistent_connections;
 mod postgresql;
+mod power_cuts;
 mod readme;
 mod reassignment;
 mod releases;
@@ -169,6 +170,20 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: interruptions::ctrl_c_finishes_the_current_step,
     Long: interruptions::a_first_deploy_continues_after_kills,
     Long: interruptions::a_roll_continues_after_kills,
+    Lab: power_cuts::runs::a_first_deploy_continues_after_a_cut_of_all_hosts,
+    Long: power_cuts::runs::first_deploys_continue_after_cuts_at_random_moments,
+    Long: power_cuts::runs::a_roll_a_scaling_and_a_restore_continue_after_cuts,
+    Long: power_cuts::runs::an_installation_by_apt_continues_after_a_cut,
+    Long: power_cuts::damage::damaged_files_are_named_and_healed,
+    Long: power_cuts::damage::the_record_of_a_single_host_is_rebuilt_from_its_inventory,
+    Long: power_cuts::damage::a_crashing_instance_is_named_and_rebuilt,
+    Long: power_cuts::power_strip::the_default_loses_a_few_seconds_and_says_so,
+    Long: power_cuts::power_strip::readers_go_back_when_a_log_has_lost_its_end,
+    Long: power_cuts::power_strip::the_bikes_example_has_a_row_for_every_message,
+    Long: power_cuts::power_strip::postgresql_and_cassandra_lose_no_row,
+    Long: power_cuts::power_strip::hdfs_and_hbase_lose_no_write,
+    Long: power_cuts::power_strip::no_message_is_lost_with_the_setting_and_zookeeper,
+    Long: power_cuts::power_strip::no_message_is_lost_with_the_setting_and_kraft,
     Long: killed_runs::a_roll_continues_after_a_kill,
     Long: killed_runs::a_reassignment_continues_after_a_kill,
     Long: killed_runs::scaling_zookeeper_continues_after_a_kill,

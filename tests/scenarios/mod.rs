@@ -10,6 +10,7 @@ mod interruptions;
 mod invariants;
 mod malformed_input;
 mod outdated_plans;
+mod power_cuts;
 mod removal;
 mod replace_with;
 mod security;

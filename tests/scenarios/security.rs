@@ -261,6 +261,20 @@ fn a_certificate_is_renewed_after_a_third_of_its_life_and_no_key_is_shown() {
 }
 
 #[test]
+fn a_damaged_key_is_replaced() {
+    with_paused_time(async {
+        let mut simulator = deploy_cluster("on").await;
+        simulator.edit_host(HOSTS[1], |host| {
+            let key = host.files.get_mut("/etc/kafka/kafka-broker.key.pem");
+            key.unwrap().text.truncate(300);
+        });
+        let result = deploy(&mut simulator).await;
+        let renewals = result.done.iter().filter(|step| step.contains("new key"));
+        assert_eq!(renewals.count(), 1, "{:?}", result.done);
+    });
+}
+
+#[test]
 fn unsafe_changes_to_a_closed_cluster_are_refused() {
     with_paused_time(async {
         let mut simulator = deploy_cluster("on").await;

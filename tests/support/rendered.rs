@@ -167,6 +167,7 @@ fn write_step(out: &mut String, step: &Step) {
         | Step::Unit { .. }
         | Step::Remove { .. }
         | Step::RequireEmpty { .. }
+        | Step::SetAside { .. }
         | Step::RemoveEmpty { .. }
         | Step::GiveBack { .. }
         | Step::RemoveUser { .. } => {

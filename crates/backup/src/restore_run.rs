@@ -13,6 +13,8 @@ use std::path::Path;
 use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
+use sdtd_catalog::hook_environment;
+use sdtd_host::lock::ClusterLock;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
@@ -74,9 +76,10 @@ impl RestoreReport {
 }
 
 impl PreparedRestore {
-    /// Stops the clients, and replaces the stores' data. The caller must hold the cluster's lock.
+    /// Stops the clients, and replaces the stores' data.
     pub async fn restore(
         &self,
+        lock: &ClusterLock,
         clients: &StoreClients,
         options: RestoreOptions<'_>,
     ) -> RestoreReport {
@@ -91,7 +94,7 @@ impl PreparedRestore {
                 has_stopped_clients: false,
             },
         };
-        run.report.result = Box::pin(run.take_steps(clients)).await;
+        run.report.result = Box::pin(run.take_steps(lock, clients)).await;
 
         for dump in &run.staged {
             // It was opened before, to be staged.
@@ -138,11 +141,15 @@ struct RestoreRun<'a> {
 }
 
 impl<'a> RestoreRun<'a> {
-    async fn take_steps(&mut self, clients: &StoreClients) -> Result<(), CommandFailure> {
+    async fn take_steps(
+        &mut self,
+        lock: &ClusterLock,
+        clients: &StoreClients,
+    ) -> Result<(), CommandFailure> {
         self.stage_dumps().await?;
 
         self.report.has_stopped_clients = true;
-        clients.stop(&self.restore.session).await?;
+        clients.stop(&self.restore.session, lock).await?;
         let to_save = self.check_present_data().await?;
         self.save_present_data(&to_save).await?;
 
@@ -350,14 +357,28 @@ impl<'a> RestoreRun<'a> {
             let Some(remote) = hosts.get(name) else {
                 continue;
             };
-            let file = quote(&HostPaths::new(&session.inventory, host).unfinished_restores_file());
-            let script = match self.options.unfinished.is_empty() {
-                true => format!("rm -f {file}"),
-                false => format!(
-                    "printf %s {} >{file}.new && sync {file}.new && mv {file}.new {file}",
-                    quote(&text)
-                ),
+            let paths = HostPaths::new(&session.inventory, host);
+            let file = quote(&paths.unfinished_restores_file());
+            let state = quote(&paths.state_folder());
+            let change = if self.options.unfinished.is_empty() {
+                format!("rm -f {file}")
+            } else {
+                let text = quote(&text);
+                format!("printf %s {text} >{file}.new && sync {file}.new && mv {file}.new {file}")
             };
+
+            // What a store has loaded may still be in the page cache. It is durable before the
+            // note says that the restore has ended.
+            let members = self.restore.prober.view.members.iter();
+            let folders = members
+                .filter(|member| &member.id.host == name)
+                .filter_map(|member| member.env.get(hook_environment::DATA))
+                .flat_map(|folders| folders.split_terminator(':'));
+            let folders: String = folders.map(|path| format!(" {}/.", quote(path))).collect();
+            let script = format!(
+                "for folder in {state}{folders}; do \
+                 [ ! -d \"$folder\" ] || sync -f \"$folder\" || exit; done; {change} && sync {state}"
+            );
 
             let failure = Problem::new(
                 ErrorCode::StoreFailed,

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 
+use sdtd_host::lock::ClusterLock;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::operations::start_stop::InstanceSelection;
@@ -80,13 +81,13 @@ impl StoreClients {
     ///
     /// # Errors
     /// When one does not stop.
-    pub async fn stop(&self, session: &Session) -> Result<(), CommandFailure> {
+    pub async fn stop(&self, session: &Session, lock: &ClusterLock) -> Result<(), CommandFailure> {
         // An empty selection would mean all instances.
         if !self.instances.0.is_empty() {
-            apply_action(session, RequestedAction::Stop(self.instances.clone())).await?;
+            apply_action(session, lock, RequestedAction::Stop(self.instances.clone())).await?;
         }
         for job in &self.jobs {
-            apply_action(session, job_request(session, job, JobAction::Stop)).await?;
+            apply_action(session, lock, job_request(session, job, JobAction::Stop)).await?;
         }
         Ok(())
     }
@@ -95,16 +96,17 @@ impl StoreClients {
     ///
     /// # Errors
     /// When any does not become ready.
-    pub async fn start(&self, session: &Session) -> Result<(), CommandFailure> {
+    pub async fn start(&self, session: &Session, lock: &ClusterLock) -> Result<(), CommandFailure> {
         let mut result = Ok(());
         for job in &self.jobs {
             let desired = Box::new(session.inventory.jobs[job].clone());
             let action = JobAction::Deploy(desired, self.job_start.clone());
-            result = result.and(apply_action(session, job_request(session, job, action)).await);
+            result =
+                result.and(apply_action(session, lock, job_request(session, job, action)).await);
         }
         if !self.instances.0.is_empty() {
             let action = RequestedAction::Start(self.instances.clone());
-            result = result.and(apply_action(session, action).await);
+            result = result.and(apply_action(session, lock, action).await);
         }
         result
     }
@@ -140,15 +142,24 @@ fn job_request(session: &Session, job: &JobName, action: JobAction) -> Requested
     }
 }
 
-/// Plans an action and executes it without asking the user. The caller holds the lock.
-async fn apply_action(session: &Session, action: RequestedAction) -> Result<(), CommandFailure> {
+/// Plans an action and executes it without asking the user.
+async fn apply_action(
+    session: &Session,
+    lock: &ClusterLock,
+    action: RequestedAction,
+) -> Result<(), CommandFailure> {
     let quiet = session.without_events();
     let prepared = prepare_plan(&quiet, &action.into(), PackagePolicy::OnlyName).await?;
     if prepared.plan.is_empty() {
         return Ok(());
     }
     let report = session
-        .execute_plan(&prepared.observed.cluster, prepared.plan, prepared.files)
+        .execute_plan(
+            lock,
+            &prepared.observed.cluster,
+            prepared.plan,
+            prepared.files,
+        )
         .await;
     if report.is_complete() {
         return Ok(());

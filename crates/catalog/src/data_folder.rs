@@ -31,8 +31,8 @@ pub struct DataFolderSpec {
     /// replicate them nor hand them over. Such an instance is only removed with `--delete-data`.
     #[serde(default)]
     pub unshared: bool,
-    /// Probes that must hold before an instance that lost its data may start with empty folders
-    /// (`--reinitialize`).
+    /// Probes that must hold before an instance whose data are lost or damaged may start with empty
+    /// folders (`--reinitialize`).
     #[serde(default)]
     pub may_reinitialize: Vec<Probe>,
     /// Whether the role's only instance may start empty once the user has accepted that loss, for

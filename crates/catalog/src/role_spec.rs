@@ -97,6 +97,11 @@ pub struct RoleSpec {
     /// the log is shown. For services that log each check.
     #[serde(default)]
     pub hidden_log_lines: Vec<String>,
+    /// The acknowledged writes that are lost if most instances lose power at once (*template*, with
+    /// `config` and `service`), such as `the writes of the last 3 seconds`. `sdtd status` says so
+    /// after a power cut. It renders empty if none are lost.
+    #[serde(default)]
+    pub power_cut_loss: String,
     /// Probes that must hold after an instance was started or restarted, before
     /// anything else changes.
     #[serde(default)]

@@ -117,7 +117,7 @@ done
 # The records and ledgers of all clusters that are on this host.
 set +f
 for p in "${state%/*}"/*/record.json "${state%/*}"/*/ledger; do
-  [ -f "$p" ] && [ -s "$p" ] && [ -r "$p" ] && there=$there$p$nl texts=$texts$p$nl
+  [ -f "$p" ] && [ -r "$p" ] && there=$there$p$nl texts=$texts$p$nl
 done
 set -f
 # The kernel gives a number in one go only, and a shell would read it byte by byte.
@@ -178,7 +178,17 @@ for p in $careful; do
   (enter "${p%/*}" && read_here "${p##*/}") 2>/dev/null |
     file=$p awk 'NR == 1 { print "text\t" ENVIRON["file"] } { print "|" $0 }'
 done
-for m in $markers; do [ -e "$m" ] && say marker "$m"; done
+for m in $markers; do
+  # No package counts as installed until an interrupted installation is complete (steps.sh).
+  case $m in /var/lib/dpkg/*) if [ -e "$state/installing" ]; then continue; fi ;; esac
+  [ -e "$m" ] && say marker "$m"
+done
+for p in $keys; do
+  if [ ! -f "$p" ] || [ ! -r "$p" ]; then continue; fi
+  (enter "${p%/*}" && read_here "${p##*/}") 2>/dev/null | tr '\0' '?' |
+    awk '/[?]/ { torn = 1 } /^-----BEGIN .*KEY/ { key = 1 } { last = $0 }
+      END { exit torn || !key || last != "-----END CERTIFICATE-----" }' || say damaged "$p"
+done
 
 proc() { # pid: seconds running (the kernel tells it in hundredths) and anonymous memory
   { IFS= read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 0

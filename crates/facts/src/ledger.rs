@@ -55,6 +55,10 @@ impl Ledger {
 
     /// Adds or removes the entry of one line of the ledger file; ignores an incomplete line.
     pub fn apply_line(&mut self, line: &str) {
+        // A power cut leaves NULs in the place of entries that had not reached the disk.
+        let line = line.trim_end_matches('\0');
+        let line = line.rsplit('\0').next().unwrap_or_default();
+
         // Without its closing quote a line may name only the first part of a path.
         let Some((head, name)) = line
             .strip_suffix("\"")

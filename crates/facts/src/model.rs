@@ -47,6 +47,9 @@ pub struct HostFacts {
     pub sizes: BTreeMap<String, u64>,
     /// The requested users that exist.
     pub users: BTreeSet<String>,
+    /// The users among them that have the home and the shell of those that sdtd creates.
+    #[serde(default)]
+    pub service_accounts: BTreeSet<String>,
     /// The requested files that exist.
     pub files: BTreeMap<String, FileFact>,
     /// The requested folders that exist.
@@ -65,6 +68,9 @@ pub struct HostFacts {
     /// packages were verified.
     #[serde(default)]
     pub damaged: BTreeMap<String, BTreeSet<String>>,
+    /// The paths of the record, the ledger and the requested keys, where they can't be parsed.
+    #[serde(default)]
+    pub damaged_files: BTreeSet<String>,
     /// The requested marker files that exist, such as those of completed initialization steps.
     pub markers: BTreeSet<String>,
     /// The requested units, by name without a suffix.
@@ -82,14 +88,14 @@ pub struct HostFacts {
     pub looks_up: bool,
     /// `vm.swappiness`; `None` if it can't be read, or has no effect because the host has no swap.
     pub swappiness: Option<u32>,
-    /// The host's record of the cluster, if it has one.
+    /// The host's record of the cluster, if it has one. A damaged one is rebuilt after parsing.
     pub record: Option<HostRecord>,
     /// What sdtd created on the host for this cluster; `None` on hosts of earlier versions, which
     /// kept no ledger.
     #[serde(default)]
     pub ledger: Option<Ledger>,
-    /// Whether the ledger was derived from a record of an earlier version, and still has to be
-    /// written to the host.
+    /// Whether the ledger was derived from the record, since it was missing or damaged, and still
+    /// has to be written to the host.
     #[serde(default)]
     pub is_ledger_derived: bool,
     /// The other clusters that sdtd deployed to the host, by name.
@@ -116,6 +122,8 @@ impl HostFacts {
             disks: BTreeMap::new(),
             sizes: BTreeMap::new(),
             users: BTreeSet::new(),
+            service_accounts: BTreeSet::new(),
+            damaged_files: BTreeSet::new(),
             files: BTreeMap::new(),
             dirs: BTreeMap::new(),
             empty: BTreeSet::new(),
@@ -178,6 +186,13 @@ pub struct FileFact {
     pub mode: String,
     /// Its owner.
     pub owner: String,
+}
+
+/// Whether the text of a file has NULs, or bytes that were not UTF-8. Its checksum can't be computed
+/// from the text then.
+#[must_use]
+pub fn is_garbled(text: &str) -> bool {
+    text.contains(['\0', char::REPLACEMENT_CHARACTER])
 }
 
 /// The permissions and owner of a folder on a host.
@@ -317,6 +332,36 @@ pub struct HostRecord {
 }
 
 impl HostRecord {
+    /// Creates the record of a host in a cluster without services.
+    #[must_use]
+    pub fn empty(format: u32, cluster: &str, host: &HostName) -> Self {
+        Self {
+            format,
+            cluster: cluster.to_owned(),
+            host: host.clone(),
+            placement: Arc::default(),
+            numbers: BTreeMap::new(),
+            versions: BTreeMap::new(),
+            release: String::new(),
+            finalized: BTreeMap::new(),
+            fixed: Arc::default(),
+            security: SecurityRecord::default(),
+            has_ledger: false,
+            owns: BTreeSet::new(),
+            data: BTreeSet::new(),
+            units: BTreeSet::new(),
+            ports: BTreeSet::new(),
+            prefix: None,
+            hosts: Arc::default(),
+            is_relocating: false,
+            replaced: BTreeMap::new(),
+            renamed: BTreeMap::new(),
+            topics: BTreeSet::new(),
+            topic_keys: TopicKeys::default(),
+            services: BTreeMap::new(),
+        }
+    }
+
     /// Whether the record has a service, and not only the data that were kept when it was removed.
     #[must_use]
     pub fn has_deployed(&self, service: &str) -> bool {

@@ -17,6 +17,7 @@ use sdtd_model::id::CpuArchitecture;
 use crate::ledger::{Ledger, NeighborCluster, PathClaim};
 use crate::model::{
     DirFact, DiskSpace, FileFact, HostFacts, HostRecord, ListeningPort, RECORD_FORMAT, UnitFact,
+    is_garbled,
 };
 
 /// Why a host's facts can't be used.
@@ -45,8 +46,8 @@ pub enum FactsError {
 /// Parses the output of [`super::FactsRequest::to_script`].
 ///
 /// # Errors
-/// A [`FactsError`] if the answer is torn, the architecture is not supported, or the record is
-/// unreadable or of a newer format.
+/// A [`FactsError`] if the answer is torn, the architecture is not supported, or the record has a
+/// newer format.
 pub fn parse_facts(answer: &str) -> Result<HostFacts, FactsError> {
     let mut lines = answer
         .split('\n')
@@ -79,6 +80,9 @@ pub fn parse_facts(answer: &str) -> Result<HostFacts, FactsError> {
 /// The process of `stat` itself. It has just started, so its modification time is the host's
 /// present time.
 const OWN_PROCESS: &str = "/proc/self/";
+
+/// How the line of `/etc/passwd` ends for a user that `add_user` in `steps.sh` has created.
+const SERVICE_ACCOUNT_END: &str = "::/nonexistent:/usr/sbin/nologin";
 
 /// What `stat` printed about a path.
 struct StatFields<'a> {
@@ -126,6 +130,8 @@ struct FactsReader {
     kernel: ArchitectureFields,
     disks: BTreeMap<String, DiskSpace>,
     users: BTreeSet<String>,
+    service_accounts: BTreeSet<String>,
+    damaged_files: BTreeSet<String>,
     files: BTreeMap<String, FileFact>,
     /// In bytes. They tell whether a file's last line ends with a newline.
     file_sizes: BTreeMap<String, usize>,
@@ -183,6 +189,7 @@ impl FactsReader {
             ["address", address] => self.addresses.extend(address.parse::<Ipv4Addr>()),
             ["used", name] => _ = self.used.insert(name.to_owned()),
             ["marker", path] => _ = self.markers.insert(path.to_owned()),
+            ["damaged", path] => _ = self.damaged_files.insert(path.to_owned()),
             ["unit", name, state, pid, restarts, enabled, running] => {
                 let unit = UnitFields {
                     state,
@@ -236,6 +243,9 @@ impl FactsReader {
                 for line in said {
                     if let Some((name, _)) = line.split_once(':') {
                         self.users.insert(name.to_owned());
+                        if line.ends_with(SERVICE_ACCOUNT_END) {
+                            self.service_accounts.insert(name.to_owned());
+                        }
                     }
                 }
             }
@@ -311,17 +321,13 @@ impl FactsReader {
         }
 
         let arch = self.architecture()?;
-        let record = self.host_record()?;
         let swappiness = self.swappiness();
-        let (ledger, neighbours) = match self.values.get("record-path") {
-            Some(path) => split_off_ledgers(&mut self.files, path.trim_end_matches("/record.json")),
-            None => (None, BTreeMap::new()),
-        };
+        let record_path = self.values.remove("record-path");
 
         let memory_kb = self.required_number("memory")?;
         let time = self.required_number("time")?;
         let cpus = self.values.get("cpus").and_then(|cpus| cpus.parse().ok());
-        Ok(HostFacts {
+        let mut facts = HostFacts {
             hostname: self.text_value("hostname"),
             machine_id: self.text_value("machine"),
             arch,
@@ -333,10 +339,12 @@ impl FactsReader {
             user: self.text_value("user"),
             systemd: self.values.contains_key("systemd"),
             looks_up: self.values.contains_key("looks-up"),
-            record,
-            ledger,
+            record: None,
+            ledger: None,
             is_ledger_derived: false,
-            neighbours,
+            neighbours: BTreeMap::new(),
+            service_accounts: self.service_accounts,
+            damaged_files: self.damaged_files,
             disks: self.disks,
             sizes: self.folder_sizes,
             users: self.users,
@@ -353,7 +361,11 @@ impl FactsReader {
             listening: self.listening,
             resolves: self.resolves,
             swappiness,
-        })
+        };
+        if let Some(path) = record_path {
+            read_state_files(&mut facts, path.trim_end_matches("/record.json"))?;
+        }
+        Ok(facts)
     }
 
     fn text_value(&self, name: &str) -> String {
@@ -371,12 +383,6 @@ impl FactsReader {
     fn swappiness(&self) -> Option<u32> {
         self.values.get("swap")?;
         self.values.get("swappiness")?.parse().ok()
-    }
-
-    fn host_record(&self) -> Result<Option<HostRecord>, FactsError> {
-        let path = self.values.get("record-path");
-        let file = path.and_then(|path| self.files.get(path));
-        file.map(|file| parse_record(&file.text)).transpose()
     }
 
     /// Returns the architecture of the host's programs, which may have 32 bits on a 64-bit kernel.
@@ -437,11 +443,35 @@ fn parse_df_line(line: &str) -> Option<DiskSpace> {
     })
 }
 
+/// Parses the records and ledgers among a host's files into their fields, and notes those of this
+/// cluster that are damaged. `state` is the folder of this cluster's state.
+///
+/// # Errors
+/// [`FactsError::Newer`] if a newer sdtd wrote the record.
+pub fn read_state_files(facts: &mut HostFacts, state: &str) -> Result<(), FactsError> {
+    let path = format!("{state}/record.json");
+    match facts.files.get(&path).map(|file| parse_record(&file.text)) {
+        Some(Err(FactsError::Record(error))) => {
+            debug!(path, error, "the record is damaged");
+            facts.damaged_files.insert(path);
+        }
+        parsed => facts.record = parsed.transpose()?,
+    }
+
+    let path = format!("{state}/ledger");
+    let is_torn = |file: &FileFact| is_garbled(&file.text) || !file.text.ends_with('\n');
+    if facts.files.get(&path).is_some_and(is_torn) {
+        facts.damaged_files.insert(path);
+    }
+    (facts.ledger, facts.neighbours) = split_off_ledgers(&mut facts.files, state);
+    Ok(())
+}
+
 /// Removes all ledgers and other clusters' records from `files`. Returns this cluster's ledger, and
 /// the other clusters by name.
 ///
 /// `state` is the folder of this cluster's state. Those of the others are beside it.
-pub fn split_off_ledgers(
+fn split_off_ledgers(
     files: &mut BTreeMap<String, FileFact>,
     state: &str,
 ) -> (Option<Ledger>, BTreeMap<String, NeighborCluster>) {

@@ -33,6 +33,9 @@ pub struct FactsRequest {
     pub units: BTreeSet<String>,
     /// Marker files to look for, such as those of completed initialization steps.
     pub markers: BTreeSet<String>,
+    /// Files with a key and a certificate in PEM. They are checked on the host, and never read back.
+    #[serde(default)]
+    pub keys: BTreeSet<String>,
     /// Host names to look up; the host's own is always looked up.
     pub names: BTreeSet<String>,
     /// Whether control scripts with pid files run the units, even if systemd is available.
@@ -49,6 +52,7 @@ impl FactsRequest {
         self.users.extend(other.users);
         self.units.extend(other.units);
         self.markers.extend(other.markers);
+        self.keys.extend(other.keys);
         self.names.extend(other.names);
     }
 
@@ -69,6 +73,7 @@ impl FactsRequest {
             ("users", &self.users),
             ("units", &self.units),
             ("markers", &self.markers),
+            ("keys", &self.keys),
             ("names", &self.names),
         ];
         for (name, values) in lists {

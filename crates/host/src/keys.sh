@@ -18,8 +18,8 @@ put_instead() { # file command...
 }
 
 replace_unchanged() { # command...
-  before=$(cksum <"$now") && cp -a "$now" "$now.sdtd-new" && "$@" >"$now.sdtd-new" &&
-    [ "$(cksum <"$now")" = "$before" ] && mv -f "$now.sdtd-new" "$now" && return 0
+  before=$(cksum <"$now") && cp -a "$now" "$now.sdtd-new" && "$@" >"$now.sdtd-new" && sync "$now.sdtd-new" &&
+    [ "$(cksum <"$now")" = "$before" ] && mv -f "$now.sdtd-new" "$now" && sync "${now%/*}/" && return 0
   rm -f "$now.sdtd-new"
   return 1
 }
@@ -56,6 +56,7 @@ sweep_fan_out() { # state
   for left in "$1/fan-out"/*; do
     [ -f "$left" ] || continue
     { IFS= read -r where && IFS= read -r parts && rm -f "$parts"/*.fan-"${left##*/}"; } <"$left"
+    if [ -n "$where" ]; then rm -f "$where.sdtd-new"; fi
     { [ -z "$where" ] || without_lines "$where" "${1##*/} [^ ]*"; } && rm -f "$left"
   done
   rm -rf "/run/sdtd-fan-out.${1##*/}"

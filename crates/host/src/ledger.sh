@@ -1,14 +1,75 @@
-# shellcheck shell=sh disable=SC2154 # state is set above by the caller
-# The host's ledger: what sdtd makes is written into it first, and out of it once it is removed. Anything else is
-# somebody else's. What lies in the cluster's own state folder needs no line.
-claim() { # kind name
-  case $2 in "$state" | "$state"/*) return 0 ;; esac
-  mkdir -p "$state" && printf '+ %s "%s"\n' "$1" "$2" >>"$state/ledger"
+# shellcheck shell=sh disable=SC2154 # state is set above by the caller, nl in sync.sh
+# The host's ledger, a write-ahead log of what sdtd creates. Anything that it does not list is somebody else's.
+#
+# 1. A claim is durable before its subject is created.
+# 2. A removal is durable before its subject is disclaimed.
+# 3. What lies in the cluster's own state folder needs no entry.
+
+# The entries that this script has written or will write, and those of both kinds that are not written yet.
+claims='' pending_claims='' pending_disclaims=''
+
+is_state_path() { case $1 in "$state" | "$state"/*) ;; *) false ;; esac; }
+
+add_claim() { # kind name
+  if is_state_path "$2"; then return 0; fi
+  case $nl$claims in *"$nl+ $1 \"$2\"$nl"*) return 0 ;; esac
+  case $1:$nl$claims in folder:*"$nl+ tree \"$2\"$nl"* | tree:*"$nl+ folder \"$2\"$nl"*) return 0 ;; esac
+  claims="$claims+ $1 \"$2\"$nl"
+  pending_claims="$pending_claims+ $1 \"$2\"$nl"
 }
 
-disclaim() { # path|user|block name
-  [ ! -e "$state/ledger" ] || printf -- '- %s "%s"\n' "$1" "$2" >>"$state/ledger"
+# Adds claims for a path, unless it exists, and for its missing ancestors. Fails if one of these can't become a folder.
+add_path_claims() { # kind path
+  if [ -e "$2" ] || [ -L "$2" ]; then return 0; fi
+  claimed_kind=$1 claimed_path=$2 ancestor=${2%/*}
+  set --
+  while [ -n "$ancestor" ] && [ ! -d "$ancestor" ]; do
+    can_be_folder "$ancestor" || return 1
+    set -- "$ancestor" "$@"
+    ancestor=${ancestor%/*}
+  done
+  for ancestor; do add_claim folder "$ancestor"; done
+  if [ "$claimed_kind" != internal ]; then add_claim "$claimed_kind" "$claimed_path"; fi
 }
+
+append_to_ledger() { # entries
+  mkdir -p "$state" && printf %s "$1" >>"$state/ledger" && sync_file_systems "$state"
+}
+
+write_claims() {
+  if [ -z "$pending_claims" ]; then return 0; fi
+  append_to_ledger "$pending_claims" || return 1
+  pending_claims=''
+}
+
+claim() { add_claim "$1" "$2" && write_claims; } # kind name
+
+disclaim() { pending_disclaims="$pending_disclaims- $1 \"$2\"$nl"; } # path|user|block name
+
+# Makes all changes so far durable, and then the ledger's entries for the removals among them.
+commit() {
+  sync_changes || return 1
+  if [ -n "$pending_disclaims" ] && [ -e "$state/ledger" ]; then
+    append_to_ledger "$pending_disclaims" || return 1
+  fi
+  claims='' pending_claims='' pending_disclaims=''
+}
+
+# Disclaims what was claimed ahead of steps that did not run: somebody else may create it later.
+disclaim_unused() {
+  rest=${claims%"$pending_claims"}
+  while [ -n "$rest" ]; do
+    entry=${rest%%"$nl"*} rest=${rest#*"$nl"}
+    name=${entry#*\"}
+    name=${name%\"}
+    case $entry in
+      '+ user '*) if ! has_user_or_group "$name"; then disclaim user "$name"; fi ;;
+      *) if [ ! -e "$name" ] && [ ! -L "$name" ]; then disclaim path "$name"; fi ;;
+    esac
+  done
+}
+
+has_user_or_group() { id -u "$1" >/dev/null 2>&1 || getent group "$1" >/dev/null 2>&1; } # name
 
 # Whether a path is a folder or can become one.
 can_be_folder() { # path
@@ -18,18 +79,10 @@ can_be_folder() { # path
   fi
 }
 
-# Makes a folder, and claims it and those above it that were missing.
+# Creates a folder, and claims it and its ancestors that were missing.
 new_dir() { # path kind
-  [ ! -d "$1" ] || return 0
-  can_be_folder "$1" || return 1
-  at=${1%/*} above=''
-  while [ -n "$at" ] && [ ! -d "$at" ]; do
-    can_be_folder "$at" || return 1
-    case $at in "$state" | "$state"/*) ;; *) above="+ folder \"$at\"
-$above" ;; esac
-    at=${at%/*}
-  done
-  mkdir -p "$state" || return 1
-  [ -z "$above" ] || printf %s "$above" >>"$state/ledger" || return 1
-  { [ "$2" = internal ] || claim "$2" "$1"; } && (enter "$1" create)
+  if [ -d "$1" ]; then return 0; fi
+  can_be_folder "$1" && add_path_claims "$2" "$1" && write_claims || return 1
+  sync_later "$1"
+  (enter "$1" create)
 }

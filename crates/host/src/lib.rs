@@ -11,7 +11,7 @@
 //! - [`RemoteHost`] is what the rest of the program asks. It does not know how a host is reached,
 //!   so tests can put one in memory in its place.
 //! - [`ShellHost`] turns each request into one script, and parses the answer. The scripts come from
-//!   [`step_script`] (with `steps.sh` and `ledger.sh`), `lock_request` (with `lock.sh`), `log_tail`
+//!   [`step_script`] (with `steps.sh`, `ledger.sh` and `sync.sh`), `lock_request` (with `lock.sh`), `log_tail`
 //!   and `package_upload`. `script_log` describes them in the debug log.
 //! - [`SshConnection`] starts commands and opens tunnels (`port_tunnel`). With
 //!   [`PersistentConnections`] it outlives the run.
@@ -57,6 +57,8 @@ pub mod step_script;
 #[cfg(test)]
 mod steps_tests;
 mod sudo;
+#[cfg(test)]
+mod sync_tests;
 
 pub use connected_hosts::ConnectedHosts;
 pub use direct_network::DirectNetwork;

@@ -25,7 +25,9 @@ say_held() { say held "$(age)" "$holder"; }
 # It is free where nobody is named, where it was not renewed in time, and where $dead still stands there: the owner that
 # the caller knows to be gone.
 take() {
-  until enter; do new_dir "$state" internal || exit 1; done
+  until enter; do
+    can_be_folder "$state" && add_path_claims internal "$state" && write_claims && mkdir -p "$state" || exit 1
+  done
   read_holder
   case $holder in
     '' | "$owner" | "$dead") ;;

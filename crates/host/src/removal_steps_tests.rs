@@ -225,7 +225,13 @@ fn a_user_is_in_the_ledger_before_it_is_added_and_until_it_is_removed() {
             path("full")
         );
         test.write_program("useradd", &format!("{useradd}\n[ -e \"{user}\" ]"));
-        let userdel = format!("{last}\n[ ! -e \"{}\" ] && rm \"{user}\"", path("busy"));
+        let group = path("group-$last");
+        test.write_program("getent", &format!("{last}\n[ -e \"{group}\" ]"));
+        test.write_program("groupadd", &format!("{last}\n: >\"{group}\""));
+        let userdel = format!(
+            "{last}\n[ ! -e \"{}\" ] && rm \"{user}\" \"{group}\"",
+            path("busy")
+        );
         test.write_program("userdel", &userdel);
         let name = || "svc".to_owned();
         let add = || run_steps(&test, &[Step::User { name: name() }]).0;
@@ -243,5 +249,11 @@ fn a_user_is_in_the_ledger_before_it_is_added_and_until_it_is_removed() {
         fs::remove_file(test.path("busy")).unwrap();
         assert_eq!((remove(), is_listed()), (vec![CHANGED.to_owned()], false));
         assert_eq!(remove(), [OK]);
+
+        test.write("group-other", "");
+        let other = Step::User {
+            name: "other".to_owned(),
+        };
+        assert_eq!(run_steps(&test, &[other]).0, [FAILED], "a foreign group");
     }
 }

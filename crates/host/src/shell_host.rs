@@ -37,6 +37,8 @@ const FACTS_WITHIN: Duration = Duration::from_secs(60);
 /// The longest that sudo may take to start a command. It needs 20 seconds if it can't resolve the
 /// host's name.
 const SUDO_WITHIN: Duration = Duration::from_secs(60);
+/// The longest that the syncs of a batch may take. They also flush what services have written.
+const SYNC_WITHIN: Duration = Duration::from_secs(120);
 /// How much longer than the host's own `timeout` an answer is waited for.
 const GRACE: Duration = Duration::from_secs(5);
 /// The beginning of the line in which a script reports its exit code.
@@ -224,7 +226,7 @@ impl ShellHost {
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
         let script = steps_script(state_paths, first, steps);
-        let within = steps.iter().map(step_timeout).sum();
+        let within = SYNC_WITHIN + steps.iter().map(step_timeout).sum::<Duration>();
         let log = ScriptLog::start(&self.name, "run steps", &describe_steps(first, steps));
 
         // A failure is reported after the script's end, when its error output is complete.

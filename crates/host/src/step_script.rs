@@ -3,22 +3,23 @@
 //! A script has these parts, in order:
 //!
 //! 1. The host's paths, as variables.
-//! 2. The functions of `folders.sh`, `as_service.sh`, `ledger.sh` and `steps.sh`.
+//! 2. The functions of `folders.sh`, `as_service.sh`, `sync.sh`, `ledger.sh` and `steps.sh`.
 //! 3. A function for each payload, such as `text_3`, which prints the file of step 3. Payloads may
 //!    be secret, so a script is never logged.
-//! 4. `main`, with one call of `step` for each step.
+//! 4. `main`, with one call of `step` for each step. Steps that share their syncs form a group
+//!    ([`sync_groups`]), whose claims and file contents are written ahead of its steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use sdtd_facts::FOLDER_FUNCTIONS;
+use sdtd_facts::{FOLDER_FUNCTIONS, is_garbled};
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::format::shell::quote;
 use sdtd_plan_model::marked_block::{marked_block_begin_line, marked_block_end_line};
 use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 /// The shell functions that maintain a host's ledger. They expect sdtd's folder in `$state`.
-pub(super) const LEDGER: &str = include_str!("ledger.sh");
+pub(super) const LEDGER: &str = concat!(include_str!("sync.sh"), include_str!("ledger.sh"));
 
 /// The shell functions that run a command as a service.
 pub(super) const AS_SERVICE: &str = include_str!("as_service.sh");
@@ -59,8 +60,21 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
     text.push_str(include_str!("steps.sh"));
 
     let mut calls = String::new();
-    for (offset, step) in steps.iter().enumerate() {
-        write_step_call(state_paths, first + offset, step, &mut text, &mut calls);
+    let mut n = first;
+    for group in sync_groups(steps) {
+        write_claims_ahead(group, &mut calls);
+        for (index, step) in group.iter().enumerate() {
+            let follows_file = index > 0 && file_to_stage(&group[index - 1]).is_some();
+            if !follows_file {
+                write_staging_ahead(n, &group[index..], &mut calls);
+            }
+
+            let call = step_call(state_paths, n, step, &mut text);
+            let is_last = index + 1 == group.len();
+            let wrapper = if is_last { "committing " } else { "" };
+            let _ = writeln!(calls, "step {n} {wrapper}{call}");
+            n += 1;
+        }
     }
 
     // All of it is read before any of it runs: nothing that runs can eat the rest of the script.
@@ -68,15 +82,108 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
     text
 }
 
-/// Appends the shell call of one step to `calls`, and the functions that it needs to `functions`.
-fn write_step_call(
+/// Splits steps into the groups that become durable together: consecutive steps that create
+/// different things, or that remove things. Every other step is a group by itself.
+///
+/// After a power cut, all groups before the interrupted one are complete.
+#[must_use]
+pub fn sync_groups(steps: &[Step]) -> Vec<&[Step]> {
+    let is_removal = |step: &Step| {
+        matches!(
+            step,
+            Step::Remove { .. }
+                | Step::RemoveEmpty { .. }
+                | Step::GiveBack { .. }
+                | Step::RemoveUser { .. }
+        )
+    };
+
+    let mut groups = Vec::new();
+    let mut rest = steps;
+    while let Some(first) = rest.first() {
+        let mut names = BTreeSet::new();
+        let members = rest.iter().take_while(|step| {
+            if is_removal(first) {
+                is_removal(step)
+            } else {
+                created_name(step).is_some_and(|name| names.insert(name))
+            }
+        });
+        let (group, after) = rest.split_at(members.count().max(1));
+        groups.push(group);
+        rest = after;
+    }
+    groups
+}
+
+/// Returns the user or the path that a step creates or replaces.
+fn created_name(step: &Step) -> Option<&str> {
+    match step {
+        // A new ledger would replace the one that has the claims of its group.
+        Step::File { path, .. } if path.ends_with("/ledger") => None,
+        Step::User { name } => Some(name),
+        Step::Dir { path, .. }
+        | Step::File { path, .. }
+        | Step::Certificate { path, .. }
+        | Step::Link { path, .. } => Some(path),
+        _ => None,
+    }
+}
+
+/// Appends the calls that claim all that a group creates, with a single sync.
+fn write_claims_ahead(group: &[Step], calls: &mut String) {
+    if group.len() < 2 || created_name(&group[0]).is_none() {
+        return;
+    }
+    for step in group {
+        let function = match step {
+            Step::User { .. } => "add_user_claim".to_owned(),
+            Step::Dir { claim, .. } => match claim {
+                // Its entry has the owner and the mode that the step finds.
+                FolderClaim::Borrowed => continue,
+                _ => format!("add_path_claims {}", claim_argument(*claim)),
+            },
+            _ => "add_path_claims file".to_owned(),
+        };
+        let name = quote(created_name(step).unwrap_or_default());
+        let _ = writeln!(calls, "ahead {function} {name}");
+    }
+    calls.push_str("ahead write_claims\n");
+}
+
+/// Appends the calls that stage the files at the beginning of `steps`, with a single sync. `first`
+/// is the number of the first step.
+fn write_staging_ahead(first: usize, steps: &[Step], calls: &mut String) {
+    let files: Vec<String> = steps.iter().map_while(file_to_stage).collect();
+    if files.len() < 2 {
+        return;
+    }
+    for (n, arguments) in (first..).zip(files) {
+        let _ = writeln!(calls, "ahead stage_file {arguments} text_{n}");
+    }
+    calls.push_str("ahead sync_staged_files\n");
+}
+
+/// Returns the path, owner and mode of the file that a step writes, as words for the shell.
+fn file_to_stage(step: &Step) -> Option<String> {
+    let (path, owner, mode) = match step {
+        Step::File {
+            path, owner, mode, ..
+        } => (path, owner, mode.as_str()),
+        Step::Certificate { path, owner, .. } => (path, owner, "0600"),
+        _ => return None,
+    };
+    Some([quote(path), quote_owner(owner), quote(mode)].join(" "))
+}
+
+/// Returns the shell call of one step, and appends the functions that it needs to `functions`.
+fn step_call(
     state_paths: &HostStatePaths,
     n: usize,
     step: &Step,
     functions: &mut String,
-    calls: &mut String,
-) {
-    let call = match step {
+) -> String {
+    match step {
         Step::User { name } => format!("add_user {}", quote(name)),
         Step::Dir {
             path,
@@ -171,13 +278,13 @@ fn write_step_call(
         }
         Step::Remove { path, .. } => format!("remove {}", quote(path)),
         Step::RequireEmpty { path, .. } => format!("require_empty {}", quote(path)),
+        Step::SetAside { path } => format!("set_aside {}", quote(path)),
         Step::RemoveEmpty { path } => format!("remove_empty {}", quote(path)),
         Step::GiveBack { path, mode, owner } => {
             format!("give_back {} {} {}", quote(path), quote(mode), quote(owner))
         }
         Step::RemoveUser { name } => format!("remove_user {}", quote(name)),
-    };
-    let _ = writeln!(calls, "step {n} {call}");
+    }
 }
 
 /// With the checksums, the host recognizes a file that has changed since the plan was made.
@@ -195,9 +302,12 @@ fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     };
 
     let function = write_text_function(functions, n, after);
-    let sum_before = before
-        .as_ref()
-        .map_or_else(|| "-".to_owned(), |text| sha256_hex(text));
+    let sum_before = match before {
+        None => "-".to_owned(),
+        // Its bytes are not known exactly.
+        Some(text) if is_garbled(text) => "any".to_owned(),
+        Some(text) => sha256_hex(text),
+    };
     format!(
         "put_file {} {} {} {sum_before} {} {function}",
         quote(path),

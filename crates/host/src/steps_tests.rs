@@ -17,8 +17,10 @@ const STEPS: &str = concat!(
     "state=$PWD/state\n",
     include_str!("../../facts/src/folders.sh"),
     include_str!("as_service.sh"),
+    include_str!("sync.sh"),
     include_str!("ledger.sh"),
-    include_str!("steps.sh")
+    include_str!("steps.sh"),
+    "trap commit EXIT\n"
 );
 const NAME: &str = "sdtd c";
 
@@ -397,6 +399,22 @@ fn a_unit_that_is_gone_need_not_stop_and_one_that_refuses_fails_the_step() {
         assert_eq!(gone, ["@sdtd 1 changed"]);
         let refuses = answers("  stop) exit 1 ;;\n  is-active) exit 0 ;;");
         assert_eq!(refuses, ["@sdtd 1 failed"]);
+    }
+}
+
+#[test]
+fn disabling_fails_unless_the_unit_is_stopped_and_not_enabled() {
+    let stopped = "  is-active) exit 3 ;;\n  disable) exit 1 ;;\n";
+    for test in ShellTest::in_each_shell() {
+        for (cases, answer) in [
+            ("  *) exit 1 ;;".to_owned(), "failed"),
+            (format!("{stopped}  show) echo enabled ;;"), "failed"),
+            // Its file is gone already.
+            (format!("{stopped}  show) echo ;;"), "changed"),
+        ] {
+            let (_, answers) = change_unit(&test, UnitChange::Disable, &cases);
+            assert_eq!(answers, [format!("@sdtd 1 {answer}")], "{cases}");
+        }
     }
 }
 

@@ -313,7 +313,7 @@ error_codes! {
     }
     HostFactsUnusable "SDTD-HOST-03" {
         title: "A host's answer can't be used",
-        cause: "The answer was cut off or mixed with other output, the architecture is not supported, or sdtd's record on the host is damaged.",
+        cause: "The answer was cut off or mixed with other output, or the architecture is not supported.",
         remedy: "Make sure that the login shell prints nothing by itself, and run the same command again.",
     }
     HostRecordNewer "SDTD-HOST-04" {
@@ -345,6 +345,16 @@ error_codes! {
         title: "a board shows signs of trouble",
         cause: "Its kernel reports too little power, heat, throttling, errors of the disk, a root file system that is read-only, or a clock that is not synchronized.",
         remedy: "Do what the message says. A card with errors will get worse: make a backup, put in a new one, and run `sdtd replace HOST`.",
+    }
+    FileDamaged "SDTD-HOST-10" {
+        title: "A file of sdtd on a host is damaged",
+        cause: "A record, ledger, secret, key, unit or configuration file is empty, cut off or full of zero bytes. A failing card does that, or one that confirms writes before it has made them.",
+        remedy: "Run `sdtd deploy`: it writes the file again. If no host has an intact record, use the inventory that was deployed last.",
+    }
+    PowerCut "SDTD-HOST-11" {
+        title: "Several hosts lost power at the same time",
+        cause: "They went down without stopping their instances. Writes that were only in their memory are lost, on all copies. `sdtd status` says so for a day.",
+        remedy: "Send the last writes again if you need them. Switch off with `sdtd stop --poweroff`, or use the settings in docs/concepts/data-loss.md.",
     }
 
     MemoryTooSmall "SDTD-CHECK-01" {
@@ -826,6 +836,11 @@ error_codes! {
         title: "The consumer group has running members",
         cause: "They would overwrite new offsets with their own.",
         remedy: "Stop the members that the message names. One that was killed stays listed for up to 45 seconds.",
+    }
+    GroupBeyondEnd "SDTD-GROUP-03" {
+        title: "The offset of a consumer group is beyond the end of a partition",
+        cause: "The partition has lost messages that the group had read, as after a power cut of all hosts. New messages get the same offsets, and the group may skip them.",
+        remedy: "Stop the group's members, and move its offset back with `sdtd groups reset`, to a time before the loss.",
     }
     BenchFillsDisk "SDTD-BENCH-01" {
         title: "The benchmark could fill a disk",

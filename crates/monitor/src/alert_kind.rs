@@ -35,6 +35,10 @@ pub enum AlertKind {
     ConnectorDown,
     /// A connector has lately put bad messages aside.
     ConnectorRejects,
+    /// A consumer group's offset is beyond the end of a partition, which has lost messages.
+    GroupBeyondEnd,
+    /// Several hosts were without power at the same time, within the last day.
+    PowerCut,
     /// A host's root file system can't be written to.
     RootReadOnly,
     /// The kernel has counted errors of a disk or of its file system.
@@ -77,7 +81,7 @@ pub struct AlertDefinition {
 
 impl AlertKind {
     /// All kinds, causes first.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 24] = [
         Self::HostDown,
         Self::HostRefuses,
         Self::InstanceDown,
@@ -87,6 +91,8 @@ impl AlertKind {
         Self::ReplicasMissing,
         Self::ConnectorDown,
         Self::ConnectorRejects,
+        Self::GroupBeyondEnd,
+        Self::PowerCut,
         Self::RootReadOnly,
         Self::DiskErrors,
         Self::UnderVoltage,
@@ -150,6 +156,16 @@ impl AlertKind {
                 0,
                 "Connector {subject} puts bad messages aside",
                 "The other messages go on. `sdtd status` says where the bad ones are.",
+            ),
+            Self::GroupBeyondEnd => (
+                0,
+                "Group {subject} is beyond the end of a partition, and may skip new messages",
+                "`sdtd groups describe {subject}` shows how to move it back.",
+            ),
+            Self::PowerCut => (
+                0,
+                "The power was cut on {subject}",
+                "Switch off with `sdtd stop --poweroff`. `sdtd explain SDTD-HOST-11` says more.",
             ),
             Self::RootReadOnly => (
                 0,
@@ -233,7 +249,7 @@ impl AlertKind {
     /// Whether it is one of the signs of a sick board.
     #[must_use]
     pub fn is_about_board(self) -> bool {
-        (Self::RootReadOnly..=Self::ClockNotSynchronized).contains(&self)
+        (Self::PowerCut..=Self::ClockNotSynchronized).contains(&self)
     }
 
     /// Whether a host or an instance does not work; the other kinds are consequences or trends.

@@ -23,6 +23,7 @@ use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LO
 use crate::board::BoardSigns;
 use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
+use crate::power_cuts::PowerCut;
 use crate::topic_snapshots::{GroupSnapshot, PartitionSnapshot};
 
 /// The age of a host's last sample from which it counts as down. Samples come each second.
@@ -116,7 +117,9 @@ impl Alert {
             AlertKind::PartitionsOffline | AlertKind::ReplicasMissing => {
                 snapshot.topics.is_empty() && !snapshot.missing.is_empty()
             }
-            AlertKind::GroupFallsBehind => !snapshot.missing.is_empty(),
+            AlertKind::GroupFallsBehind | AlertKind::GroupBeyondEnd | AlertKind::PowerCut => {
+                !snapshot.missing.is_empty()
+            }
             AlertKind::ConnectorDown | AlertKind::ConnectorRejects => {
                 let mut statuses = snapshot.instances.iter().flat_map(|one| &one.status);
                 statuses.all(|status| status.connectors.is_none())
@@ -132,6 +135,16 @@ impl Alert {
                 });
                 may_be_unhealthy || hosts.any(|host| host.usage.is_none())
             }
+        }
+    }
+}
+
+impl From<PowerCut> for Alert {
+    fn from(cut: PowerCut) -> Self {
+        Self {
+            cause: cut.description,
+            since: cut.last_write,
+            ..Self::new(AlertKind::PowerCut, &cut.hosts)
         }
     }
 }
@@ -238,6 +251,10 @@ impl AlertTracker {
                 .filter_map(find_connector_alert),
         );
         alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
+        let groups = snapshot.groups.iter();
+        let beyond_end =
+            groups.filter(|group| group.partitions.iter().any(|one| one.is_beyond_end));
+        alerts.extend(beyond_end.map(|group| Alert::new(AlertKind::GroupBeyondEnd, &group.name)));
         for host in &snapshot.hosts {
             alerts.extend(self.track_free_space(host, now));
             if let Some(usage) = &host.usage {
@@ -254,6 +271,8 @@ impl AlertTracker {
             let earlier = self.alerts.iter().find(|earlier| earlier.key() == key);
             alert.since = earlier.map_or(now, |earlier| earlier.since);
         }
+
+        alerts.extend(snapshot.power_cut.clone().map(Alert::from));
 
         // Groups come after that, since their alerts bring their own start. A group is forgotten
         // only if it is known to be gone.

@@ -19,6 +19,25 @@ const UNDER_VOLTAGE_BITS: u32 = 1 | 1 << 16;
 /// since a Raspberry Pi 3B+ reaches it under any load.
 const THROTTLED_BITS: u32 = 0b110;
 
+/// The time for which a host was without power, in seconds since 1970 by its own clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HostOutage {
+    /// The last write to a data folder that has survived.
+    pub last_write: u64,
+    /// When its first instance started again.
+    pub back_at: u64,
+}
+
+impl HostOutage {
+    /// Narrows an outage by what another instance of the same host has noted.
+    pub fn merge(self, other: Self) -> Self {
+        Self {
+            last_write: self.last_write.max(other.last_write),
+            back_at: self.back_at.min(other.back_at),
+        }
+    }
+}
+
 /// What the kernel of a host says about the machine's health.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoardSigns {
@@ -28,6 +47,9 @@ pub struct BoardSigns {
     read_only: bool,
     disk_errors: u64,
     unsynchronized: bool,
+    /// When it was without power, if that ended with its present boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) outage: Option<HostOutage>,
 }
 
 impl BoardSigns {
@@ -48,7 +70,20 @@ impl BoardSigns {
             // The file system and the log may count the same errors.
             "disk-errors" => self.disk_errors = self.disk_errors.max(number),
             "synchronized" => self.unsynchronized = value == "no",
+            "power-cut" => self.add_outage(value),
             _ => {}
+        }
+    }
+
+    fn add_outage(&mut self, times: &str) {
+        let times: Vec<u64> = times.split(' ').flat_map(str::parse).collect();
+        if let [last_write, back_at] = times[..] {
+            // A clock that has not been set yet can be behind the last write.
+            let outage = HostOutage {
+                last_write,
+                back_at: back_at.max(last_write),
+            };
+            self.outage = Some(self.outage.map_or(outage, |known| known.merge(outage)));
         }
     }
 
@@ -74,7 +109,13 @@ impl BoardSigns {
 /// Returns the shell text that defines the function `print_board` for a host.
 pub(crate) fn board_function(view: &ClusterView, host: &HostName) -> String {
     let root = view.roots.get(host).map_or("", String::as_str);
-    format!("root={}\n{}", quote(root), include_str!("board.sh"))
+    let units_state = format!("{root}/var/lib/sdtd/{}/units", view.cluster);
+    format!(
+        "root={}\nunits_state={}\n{}",
+        quote(root),
+        quote(&units_state),
+        include_str!("board.sh")
+    )
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 # Defines `print_board`, which prints what the kernel says about the health of the machine; board.rs reads it.
-# The caller sets `root`: the folder of a local host, and else nothing.
+# The caller sets `root`: the folder of a local host, and else nothing; and `units_state`: the folder of the units' state.
 # shellcheck shell=sh disable=SC2154 # see above
 
 print_board() (
@@ -33,6 +33,15 @@ print_board() (
     read -r errors <"$disk/errors_count" && echo "board:disk-errors $errors"
   done
   [ -n "$root" ] || echo "board:disk-errors $(dmesg | grep -cE 'I/O error, dev (mmcblk|sd|nvme)')"
+
+  # What track-boots.sh has noted in this boot, for a day. The clock may have been set since, so the uptime counts.
+  read -r boot </proc/sys/kernel/random/boot_id
+  read -r uptime _ </proc/uptime
+  for file in "$units_state"/*/power-cut; do
+    if ! read -r noted_boot last_write noted_uptime <"$file" || [ "$noted_boot" != "$boot" ]; then continue; fi
+    age=$((${uptime%.*} - noted_uptime))
+    if [ "$age" -lt 86400 ]; then echo "board:power-cut $last_write $(($(date +%s) - age))"; fi
+  done
 
   # Local hosts and containers have the clock of their machine.
   if [ -n "$root" ] || { [ -z "$is_local" ] && [ ! -e /run/systemd/container ]; }; then

@@ -10,6 +10,7 @@ use sdtd_plan_model::ClusterView;
 
 use crate::alerts::{Alert, list_board_alerts};
 use crate::board::{BoardSigns, board_function};
+use crate::power_cuts::find_power_cut;
 
 /// How long a host may take for the script.
 const WITHIN: Duration = Duration::from_secs(5);
@@ -23,7 +24,17 @@ pub async fn examine_boards(hosts: &ConnectedHosts, view: &ClusterView) -> Vec<A
         if let Err(error) = remote.run_script(&script, WITHIN, &mut add_line).await {
             debug!(%host, %error, "could not examine the board");
         }
-        list_board_alerts(host, &signs)
+        (host, signs)
     });
-    join_all(asked).await.concat()
+    let boards = join_all(asked).await;
+
+    let outages: Vec<_> = boards
+        .iter()
+        .filter_map(|(host, signs)| Some((*host, signs.outage?)))
+        .collect();
+    let of_boards = boards
+        .iter()
+        .flat_map(|(host, signs)| list_board_alerts(host, signs));
+    let power_cut = find_power_cut(view, &outages).map(Alert::from);
+    power_cut.into_iter().chain(of_boards).collect()
 }

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::view::cluster_description::{HostDescription, RoleMetrics};
+use sdtd_plan_model::ClusterView;
 use sdtd_plan_model::connector_model::{ObservedConnector, join_reports};
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
@@ -18,6 +19,7 @@ use sdtd_run::{Observed, Session};
 use crate::broker_sampler::BrokerSampler;
 use crate::host_sampler::{HostSampler, connect_prober_to_host};
 use crate::host_usage::{HostUsage, ProcessState, ProcessUsage};
+use crate::power_cuts::{PowerCut, find_power_cut};
 use crate::sample_history::MissingSource;
 use crate::status_sampler::StatusSampler;
 use crate::topic_snapshots::{BrokerWindows, GroupSnapshot, PartitionSnapshot, TopicSnapshot};
@@ -38,6 +40,9 @@ pub struct ClusterSnapshot {
     pub brokers: Vec<BrokerAddress>,
     /// The hosts, brokers and instances that do not answer.
     pub missing: Vec<MissingSource>,
+    /// The power cut that has hit several hosts within the last day.
+    #[serde(skip)]
+    pub power_cut: Option<PowerCut>,
 }
 
 impl ClusterSnapshot {
@@ -164,6 +169,8 @@ pub struct Collector {
     hosts: Vec<Arc<HostSampler>>,
     brokers: Vec<Arc<BrokerSampler>>,
     statuses: Vec<Arc<StatusSampler>>,
+    /// The cluster whose hosts are watched.
+    view: Option<Arc<ClusterView>>,
     tasks: JoinSet<()>,
 }
 
@@ -173,7 +180,7 @@ impl Collector {
     /// A host that is unreachable now is sampled as soon as it answers.
     pub fn watch_hosts(&mut self, session: &Session, observed: &Observed, prober: &Prober) {
         let paths = host_state_paths(&observed.cluster);
-        let view = &prober.view;
+        let view = self.view.insert(Arc::clone(&prober.view));
         let metrics = RoleMetrics::collect_from_catalog(&session.config.catalog, view);
 
         for (name, host) in &observed.cluster.hosts {
@@ -212,6 +219,7 @@ impl Collector {
             &prober.view,
             metrics,
         ));
+        self.view = Some(Arc::clone(&prober.view));
         self.hosts.push(Arc::clone(&sampler));
         self.tasks.spawn(sampler.sample_forever(prober.clone()));
     }
@@ -248,6 +256,17 @@ impl Collector {
     /// Waits until every source has failed or answered twice, which takes 5 seconds.
     pub async fn snapshot_with_rates(&self) -> ClusterSnapshot {
         self.snapshot_after(2).await
+    }
+
+    /// Returns the first snapshot, or the second if a group seems to be beyond the end of a
+    /// partition.
+    pub async fn snapshot_of_groups(&self) -> ClusterSnapshot {
+        let first = self.first_snapshot().await;
+        if first.groups.iter().any(GroupSnapshot::may_be_beyond_end) {
+            self.snapshot_with_rates().await
+        } else {
+            first
+        }
     }
 
     async fn snapshot_after(&self, count: usize) -> ClusterSnapshot {
@@ -315,6 +334,11 @@ impl Collector {
             snapshot.instances.extend(report.instances);
             snapshot.missing.extend(report.missing);
         }
+        let hosts = snapshot.hosts.iter();
+        let outages: Vec<_> = hosts
+            .filter_map(|host| Some((&host.name, host.usage.as_ref()?.board.outage?)))
+            .collect();
+        snapshot.power_cut = (self.view.as_ref()).and_then(|view| find_power_cut(view, &outages));
 
         for sampler in &self.brokers {
             let id = &sampler.broker.instance;

@@ -28,6 +28,7 @@ mod host_counters;
 mod host_sampler;
 mod host_usage;
 pub mod instance_logs;
+pub mod power_cuts;
 pub mod prometheus;
 mod sample_history;
 mod service_metrics;

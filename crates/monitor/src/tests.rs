@@ -75,6 +75,7 @@ fn healthy_snapshot() -> ClusterSnapshot {
         written_per_s: None,
         catch_up_s: Some(0.0),
         partitions: vec![GroupPartition {
+            is_beyond_end: false,
             id: TopicPartition::new("clicks", 0),
             committed: Some(96),
             end: Some(100),
@@ -205,6 +206,7 @@ fn a_running_group_that_is_stuck_in_one_partition_falls_behind() {
         partitions: Vec::new(),
     });
     group.partitions.push(GroupPartition {
+        is_beyond_end: false,
         id: TopicPartition::new("clicks", 1),
         committed: None,
         end: Some(2500),

@@ -88,11 +88,22 @@ pub struct GroupPartition {
     pub end: Option<i64>,
     /// The stored messages from the group's offset on; all of them if it has none.
     pub lag: Option<i64>,
+    /// Whether the group's offset is beyond the end, since the partition has lost messages. That
+    /// takes two samples: offset and end are not read at the same moment.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_beyond_end: bool,
     /// How fast the group's offset advances.
     pub read_per_s: Option<f64>,
 }
 
 impl GroupSnapshot {
+    /// Whether an offset is above the sampled end. Only a second sample tells if it really is.
+    #[must_use]
+    pub fn may_be_beyond_end(&self) -> bool {
+        let mut partitions = self.partitions.iter();
+        partitions.any(|one| one.end.is_some() && one.committed > one.end)
+    }
+
     /// Returns the names of the topics that the group reads, sorted.
     #[must_use]
     pub fn topic_names(&self) -> Vec<&str> {
@@ -246,9 +257,12 @@ impl BrokerWindows {
                 _ => None,
             };
 
+            let end = stored.map(|range| range.end);
+            let lowest = committed.min(before.flatten());
             partitions.push(GroupPartition {
                 committed,
-                end: stored.map(|range| range.end),
+                end,
+                is_beyond_end: coordinator.seconds > 0.0 && end.is_some() && lowest > end,
                 lag: stored.map(|range| {
                     let end = self.message_end(&id).unwrap_or(range.end);
                     (end - committed.unwrap_or(0).max(range.start)).max(0)
@@ -273,6 +287,7 @@ impl BrokerWindows {
         });
         let is_stuck = (partitions.iter()).any(|one| one.committed.is_none() && one.lag > Some(0));
         let catch_up_s = match (lag, read_per_s, written_per_s) {
+            _ if partitions.iter().any(|one| one.is_beyond_end) => None,
             (Some(0), ..) => Some(0.0),
             (Some(_), ..) if is_running && keeps_up => Some(0.0),
             (Some(lag), Some(read), Some(written))

@@ -20,7 +20,7 @@ use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};
 
 /// The version of the plan format. A saved plan of another version is refused.
-pub const FORMAT: u32 = 5;
+pub const FORMAT: u32 = 6;
 
 /// All that a command will change, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -422,6 +422,12 @@ pub enum Step {
         /// The service whose data the folder is for.
         service: ServiceName,
     },
+    /// Renames a data folder to `PATH.damaged`, with a number if that exists, and leaves an empty
+    /// one in its place. The cluster owns the renamed folder.
+    SetAside {
+        /// Where.
+        path: String,
+    },
     /// Removes a folder if nothing is left in it; others may use it, too.
     RemoveEmpty {
         /// Where.
@@ -541,6 +547,7 @@ impl fmt::Display for Step {
             Self::Unit { unit, to, .. } => write!(f, "{to} {unit}"),
             Self::Remove { path, .. } => write!(f, "remove {path}"),
             Self::RequireEmpty { path, .. } => write!(f, "check that {path} has no data"),
+            Self::SetAside { path } => write!(f, "move {path} aside, to {path}.damaged"),
             Self::RemoveEmpty { path } => write!(f, "remove {path} if it is empty"),
             Self::GiveBack { path, .. } => {
                 write!(f, "empty {path} and keep it: it is older than the cluster")
@@ -706,6 +713,13 @@ pub struct RoleView {
     /// Patterns of lines that probes leave in its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hidden_log_lines: Vec<String>,
+    /// The acknowledged writes that are lost if most instances lose power together, for people;
+    /// empty if none are.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub power_cut_loss: String,
+    /// Whether an instance that starts empty gets its data back from others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub can_be_rebuilt: bool,
     /// What its instances may see of topics; `None` unless the role is a monitor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitor: Option<MonitorAccess>,

@@ -34,6 +34,7 @@ use crate::check::security_notes::pending_security_notes;
 use crate::check::single_instances::{single_instance_notes, uncoordinated_change_refusals};
 use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::DesiredFile;
+use crate::desired::damage::are_all_records_damaged;
 use crate::desired::initialized_data::InitializedData;
 use crate::host_releases::release_change_warnings;
 use crate::hosts::current_instances::valid_records;
@@ -53,6 +54,7 @@ use crate::placement::scaling_stages::{ScalingStage, scaling_stages};
 use crate::planning_context::{
     desired_instances, planned_placement, render_context, with_final_phase, with_render_context,
 };
+use crate::records::damaged_files;
 use crate::records::host_records::fixed_value_refusals;
 use crate::records::missing_data;
 use crate::records::predicted_facts::facts_after_waves;
@@ -99,6 +101,12 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut refused = migrations::migration_refusals(input);
     refused.extend(removal_refusals(input));
     refused.extend(new_login_refusals(input));
+    if are_all_records_damaged(input.facts) {
+        refused.extend(with_final_phase(input, |input, context| {
+            let desired = desired_instances(input, context)?;
+            Ok::<_, PlanError>(damaged_files::lost_record_refusal(context, &desired))
+        })?);
+    }
     refuse_if_any(refused)?;
 
     let phases = with_security_steps(input, migrations::migration_phases(input))
@@ -540,6 +548,27 @@ pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<Instanc
         let lost = missing_data::instances_with_lost_data(context, &desired, &initialized_data);
         Ok(lost.into_keys().cloned().collect())
     })
+}
+
+/// Returns a note for each reachable host on which files of sdtd are damaged.
+#[must_use]
+pub fn damaged_file_notes(input: PlanInput<'_>) -> Vec<Problem> {
+    // Only a deploy sets the time. Without one, each certificate would seem due for renewal.
+    let mut cluster = input.cluster.clone();
+    let now = input.facts.values().map(|host| host.time).max();
+    cluster.security.now = now.unwrap_or(0).unsigned_abs();
+    let input = PlanInput {
+        cluster: &cluster,
+        ..input
+    };
+
+    let damaged = with_final_phase(input, |input, context| {
+        let desired = desired_instances(input, context)
+            .inspect_err(|error| debug!(%error, "the files of instances are not checked"))
+            .unwrap_or_default();
+        damaged_files::find_damaged_files(context, &desired)
+    });
+    damaged_files::describe_damaged_files(&damaged, input.facts)
 }
 
 /// Warns of running instances that could not start again, since a data folder lacks its marker.

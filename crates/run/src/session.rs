@@ -151,9 +151,11 @@ impl Session {
 
     /// Executes a plan for `cluster`. `files` are the packages to upload, by SHA-256.
     ///
-    /// The caller must hold the cluster's lock. Commands call [`crate::apply::apply`] instead.
+    /// The lock comes from [`Self::with_lock`]; its loss is part of the report. Commands call
+    /// [`crate::apply::apply`] instead.
     pub async fn execute_plan(
         &self,
+        lock: &ClusterLock,
         cluster: &Cluster,
         mut plan: Plan,
         files: BTreeMap<String, PathBuf>,
@@ -172,6 +174,8 @@ impl Session {
             relay: PackageRelay::for_plan(&plan, cluster, self.config.relay_policy),
             stop: self.stop.clone(),
         });
-        executor.run_plan(&Arc::new(plan)).await
+        let mut report = executor.run_plan(&Arc::new(plan)).await;
+        report.general.extend(lock.loss_reason());
+        report
     }
 }

@@ -367,7 +367,10 @@ class Launcher:
                 # Without an error, or the service manager would repeat a job that fails halfway for ever.
                 print(describe_end(code) + "; the next deploy runs it again", flush=True)
                 sys.exit(0)
+            # After a power cut, the marker must neither be there without the command's results, nor be missing.
+            subprocess.run(["sync", "-f", self.instance["data"]], check=True)
             open(marker, "w", encoding="utf-8").close()
+            subprocess.run(["sync", self.instance["data"]], check=True)
         self.set_state("done")
         while True:
             signal.pause()

@@ -24,7 +24,7 @@ if sh "$hooks/state.sh" >/dev/null; then
         exit 1
     fi
 fi
-: >"$SDTD_DATA/leaving" || exit 1
+: >"$SDTD_DATA/leaving" && sync "$SDTD_DATA" || exit 1
 until has_left; do
     # It returns at once if an earlier run began it.
     sh "$SDTD_CONFIG/nodetool.sh" decommission || exit 1

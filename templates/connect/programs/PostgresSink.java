@@ -35,6 +35,8 @@ import org.slf4j.LoggerFactory;
  * 3. A message that PostgreSQL refuses goes to the dead-letter topic. Any other error is tried again for ever.
  * 4. The database notes how far each table has come. If that is behind Connect's offset, the table is new or was
  *    restored, and the task goes back. It never skips ahead.
+ * 5. A partition may lose its end in a power cut, and new messages then get offsets that the task has passed. So after
+ *    a start or a pause, the task reads the message of its newest row again, and goes back until one is unchanged.
  */
 public final class PostgresSink extends SinkConnector {
     private static final String DEAD_LETTERS = "errors.deadletterqueue.topic.name";
@@ -84,16 +86,45 @@ public final class PostgresSink extends SinkConnector {
         /** How often a task without messages looks at its table. */
         private static final long IDLE_CHECK_MS = 10_000;
 
+        /** A pause between two messages in which all brokers may have restarted. */
+        private static final long MAX_UNCHECKED_PAUSE_MS = 5000;
+
         private final JsonConverter json = new JsonConverter();
         private Map<String, String> settings;
         private String table, positions;
         private TaskNote note;
         private Connection connection;
-        private long rejected, checkedAtMs;
+        private long rejected, checkedAtMs, receivedAtMs;
         /** The offset at which Connect goes on in each partition, as far as that is known. */
         private final Map<TopicPartition, Long> nextOffsets = new HashMap<>();
         /** The positions in the database as this task has last seen or written them. */
         private final Map<TopicPartition, Long> knownPositions = new HashMap<>();
+        /** The partitions whose position was validated since their assignment, and those validated since the last pause. */
+        private final Set<TopicPartition> validated = new HashSet<>(), validatedSincePause = new HashSet<>();
+        /** The validations that wait for their message. */
+        private final Map<TopicPartition, Validation> validations = new HashMap<>();
+        /** After a validation that found no loss: the offset before which messages are only repeated. */
+        private final Map<TopicPartition, Long> repeatedBefore = new HashMap<>();
+
+        /** Reads the message of a row again, to learn whether the log before `position` is still the one that was written. */
+        private static final class Validation {
+            final long position, offset, distance;
+            /** The times of the rows at that offset. There are several after an earlier truncation; null accepts any. */
+            final Set<Long> timesMs;
+
+            Validation(long position, long offset, long distance, Set<Long> timesMs) {
+                this.position = position;
+                this.offset = offset;
+                this.distance = distance;
+                this.timesMs = timesMs;
+            }
+
+            /** A message at another offset shows retention or compaction, and the task goes on from there. */
+            boolean accepts(SinkRecord first) {
+                return timesMs == null || first.originalKafkaOffset() != offset
+                    || timesMs.contains(Objects.requireNonNullElse(first.timestamp(), 0L));
+            }
+        }
 
         @Override
         public void start(Map<String, String> given) {
@@ -119,19 +150,38 @@ public final class PostgresSink extends SinkConnector {
                     connection = connect();
                     prepareTable();
                 }
-                var positionsBehind = findPositionsBehind(given);
-                var records = new ArrayList<>(given);
-                records.removeIf(record -> positionsBehind.containsKey(partitionOf(record)));
+                var firstRecords = new HashMap<TopicPartition, SinkRecord>();
+                given.forEach(record -> firstRecords.putIfAbsent(partitionOf(record), record));
+                var firstOffsets = new HashMap<>(nextOffsets);
+                firstRecords.forEach((partition, record) -> firstOffsets.put(partition, record.originalKafkaOffset()));
 
+                var positionsBehind = findPositionsBehind(firstOffsets);
+                firstOffsets.keySet().removeAll(positionsBehind.keySet());
+                var nextValidations = findNextValidations(firstRecords, firstOffsets);
+                var seeks = new HashMap<>(positionsBehind);
+                nextValidations.forEach((partition, validation) -> seeks.put(partition, validation.offset));
+
+                var records = new ArrayList<>(given);
+                records.removeIf(record -> seeks.containsKey(partitionOf(record)) || isRepeated(record));
                 var refused = new IdentityHashMap<SinkRecord, String>();
                 insertOrRefuse(records, refused);
                 sendDeadLetters(records, refused);
                 savePositions(records);
 
                 // Only now: after an error, Connect would go back and still deliver these records first.
-                context.offset(positionsBehind);
+                context.offset(seeks);
                 knownPositions.putAll(positionsBehind);
-                nextOffsets.putAll(positionsBehind);
+                nextOffsets.putAll(seeks);
+                validations.keySet().removeAll(firstRecords.keySet());
+                validations.keySet().removeAll(positionsBehind.keySet());
+                validations.putAll(nextValidations);
+                validated.addAll(firstOffsets.keySet());
+                firstOffsets.keySet().stream().filter(firstRecords::containsKey).forEach(validatedSincePause::add);
+                repeatedBefore.keySet().removeAll(seeks.keySet());
+                records.forEach(record -> repeatedBefore.remove(partitionOf(record)));
+                if (!given.isEmpty()) {
+                    receivedAtMs = System.currentTimeMillis();
+                }
             } catch (SQLException error) {
                 closeConnection();
                 throw retryLater("table " + settings.get("table") + " can't be written: " + describeError(error));
@@ -145,7 +195,7 @@ public final class PostgresSink extends SinkConnector {
         }
 
         /** Returns the partitions of which the table lacks earlier messages, each with the offset to go back to. */
-        private Map<TopicPartition, Long> findPositionsBehind(Collection<SinkRecord> records) throws SQLException {
+        private Map<TopicPartition, Long> findPositionsBehind(Map<TopicPartition, Long> firstOffsets) throws SQLException {
             var stored = new HashMap<TopicPartition, Long>();
             try (var statement = connection.createStatement()) {
                 // This also fails if the table was dropped.
@@ -156,10 +206,6 @@ public final class PostgresSink extends SinkConnector {
                 }
             }
 
-            var firstOffsets = new HashMap<TopicPartition, Long>();
-            records.forEach(record -> firstOffsets.putIfAbsent(partitionOf(record), record.originalKafkaOffset()));
-            nextOffsets.forEach(firstOffsets::putIfAbsent);
-
             var behind = new HashMap<TopicPartition, Long>();
             firstOffsets.forEach((partition, offset) -> {
                 Long position = stored.getOrDefault(partition, 0L);
@@ -169,6 +215,63 @@ public final class PostgresSink extends SinkConnector {
                 }
             });
             return behind;
+        }
+
+        /** Returns the validations that begin or go further back. Their partitions' records are not written. */
+        private Map<TopicPartition, Validation> findNextValidations(Map<TopicPartition, SinkRecord> firstRecords, Map<TopicPartition, Long> firstOffsets)
+                throws SQLException {
+            if (System.currentTimeMillis() - receivedAtMs > MAX_UNCHECKED_PAUSE_MS) {
+                validatedSincePause.clear();
+                repeatedBefore.clear();
+            }
+
+            var next = new HashMap<TopicPartition, Validation>();
+            for (var partition : firstOffsets.keySet()) {
+                var first = firstRecords.get(partition);
+                var pending = validations.get(partition);
+                Validation validation = null;
+                if (pending == null) {
+                    if (first == null ? !validated.contains(partition) : !validatedSincePause.contains(partition)) {
+                        validation = prepareValidation(partition, firstOffsets.get(partition), 1);
+                    }
+                } else if (first != null && !pending.accepts(first)) {
+                    validation = prepareValidation(partition, pending.position, 2 * (pending.position - pending.offset));
+                    if (validation == null) {
+                        // No earlier row is left to compare with.
+                        validation = new Validation(pending.position, 0, Long.MAX_VALUE, null);
+                    }
+                } else if (first != null && pending.distance == 1 && first.originalKafkaOffset() >= pending.offset) {
+                    repeatedBefore.put(partition, pending.position);
+                    nextOffsets.put(partition, pending.position);
+                } else if (first != null) {
+                    LoggerFactory.getLogger(PostgresSink.class).warn("{} has lost its last messages, and new ones get their offsets: going back from offset {} to {}",
+                        partition, pending.position, first.originalKafkaOffset());
+                }
+                if (validation != null) {
+                    next.put(partition, validation);
+                }
+            }
+            return next;
+        }
+
+        /** Returns the validation by the newest row that is at least `distance` before a position; null if there is none. */
+        private Validation prepareValidation(TopicPartition partition, long position, long distance) throws SQLException {
+            var ofPartition = " from " + table + " where topic = " + quoteText(partition.topic()) + " and kafka_partition = " + partition.partition();
+            try (var statement = connection.createStatement()) {
+                var rows = statement.executeQuery("select kafka_offset, round(extract(epoch from time) * 1000)" + ofPartition
+                    + " and kafka_offset = (select max(kafka_offset)" + ofPartition + " and kafka_offset <= " + (position - distance) + ")");
+                long offset = -1;
+                var timesMs = new HashSet<Long>();
+                while (rows.next()) {
+                    offset = rows.getLong(1);
+                    timesMs.add(rows.getLong(2));
+                }
+                return offset < 0 ? null : new Validation(position, offset, distance, timesMs);
+            }
+        }
+
+        private boolean isRepeated(SinkRecord record) {
+            return record.originalKafkaOffset() < repeatedBefore.getOrDefault(partitionOf(record), 0L);
         }
 
         private void savePositions(List<SinkRecord> records) throws SQLException {
@@ -199,6 +302,10 @@ public final class PostgresSink extends SinkConnector {
         public void close(Collection<TopicPartition> partitions) {
             nextOffsets.keySet().removeAll(partitions);
             knownPositions.keySet().removeAll(partitions);
+            validated.removeAll(partitions);
+            validatedSincePause.removeAll(partitions);
+            validations.keySet().removeAll(partitions);
+            repeatedBefore.keySet().removeAll(partitions);
         }
 
         private RetriableException retryLater(String cause) {

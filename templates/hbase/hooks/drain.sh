@@ -6,7 +6,8 @@
 . "$SDTD_CONFIG/tools/balancer.sh"
 [ "$OTHERS" -gt 0 ] || { echo "there is no other one to take its regions"; exit 0; }
 if [ ! -s "$DATA/balancer-was" ]; then
-    balancer >"$DATA/balancer-was.new" && mv "$DATA/balancer-was.new" "$DATA/balancer-was" || exit 1
+    balancer >"$DATA/balancer-was.new" && sync "$DATA/balancer-was.new" &&
+        mv "$DATA/balancer-was.new" "$DATA/balancer-was" && sync "$DATA" || exit 1
 fi
 end() {
     code=$?

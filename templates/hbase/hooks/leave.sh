@@ -4,7 +4,7 @@
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 . "$SDTD_CONFIG/tools/balancer.sh"
-: >"$DATA/leaves" || exit 1
+: >"$DATA/leaves" && sync "$DATA" || exit 1
 said=$(balancer leaves "$ME:$SDTD_PORT_REGION") || exit 1
 echo "$said"
 # The master has given its regions to others already, or does so by itself.

@@ -16,6 +16,6 @@ done
 mkdir -p "$at/paxos" && chmod 700 "$DATA/$JOURNAL" || exit 1
 # Last, and at once: with it the folder counts as whole.
 sed -e 's/^storageType=.*/storageType=JOURNAL_NODE/' -e '/^blockpoolID=/d' "$TOLD/current/VERSION" >"$at/VERSION.new" &&
-    mv "$at/VERSION.new" "$at/VERSION" || exit 1
+    sync "$at/VERSION.new" && mv "$at/VERSION.new" "$at/VERSION" || exit 1
 rm -rf "$TOLD"
 echo "it belongs to the name space again"

@@ -4,7 +4,9 @@
 # Controllers find each other by the voters records in their log and its snapshots (KIP-853). Only
 # a leader can append another one, and without the right addresses none is elected. Kafka has no
 # tool for that state. Every copy gets the same change, and offsets and epochs stay, so the copies
-# still agree. The formats: "Record Batch" in Kafka's documentation, and VotersRecord.json.
+# still agree. The original of each changed file stays in the data folder as `NAME.before-readdress`,
+# until a later run finds that Kafka has deleted NAME. The formats: "Record Batch" in
+# Kafka's documentation, and VotersRecord.json.
 
 # With ZooKeeper there is no such log, and no need for Perl.
 [ -d "${SDTD_DATA%%:*}/__cluster_metadata-0" ] || exit 0
@@ -116,7 +118,7 @@ sub readdress_batch {
 }
 
 sub readdress_file {
-    my ($path, $temporary) = @_;
+    my ($path, $temporary, $original) = @_;
     open my $in, '<:raw', $path or die "$path: $!\n";
     open my $out, '>:raw', $temporary or die "$temporary: $!\n";
     my $size = -s $in;
@@ -140,6 +142,9 @@ sub readdress_file {
     $out->flush && $out->sync && close $out or die "$temporary: $!\n";
     return unlink $temporary if !$is_changed;
 
+    unlink $original;
+    link $path, $original or die "$original: $!\n";
+
     # The indexes have positions in the file. Kafka builds missing ones again.
     unlink "$1.index", "$1.timeindex" if $path =~ /^(.*)\.log\z/s;
     rename $temporary, $path or die "$path: $!\n";
@@ -149,7 +154,12 @@ sub readdress_file {
 for my $folder (split /:/, $ENV{SDTD_DATA}) {
     opendir my $log, "$folder/__cluster_metadata-0" or next;
     for my $name (sort grep { /\.(log|checkpoint)\z/ } readdir $log) {
-        readdress_file("$folder/__cluster_metadata-0/$name", "$folder/readdress.tmp");
+        readdress_file("$folder/__cluster_metadata-0/$name", "$folder/readdress.tmp", "$folder/$name.before-readdress");
+    }
+
+    opendir my $data, $folder or die "$folder: $!\n";
+    for my $name (map { /^(.+)\.before-readdress\z/ } readdir $data) {
+        unlink "$folder/$name.before-readdress" if !-e "$folder/__cluster_metadata-0/$name";
     }
 }
 END

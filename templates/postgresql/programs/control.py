@@ -101,6 +101,8 @@ def write_accepted_settings(server):
 
     with open(os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
         yaml.safe_dump(settings, file)
+        file.flush()
+        os.fsync(file.fileno())
     os.replace(path + ".new", path)
     return path, settings
 

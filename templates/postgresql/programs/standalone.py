@@ -110,6 +110,8 @@ def write_configuration(settings):
     for path, content in [(own, lines), (os.path.join(postgresql["data_dir"], "pg_hba.conf"), postgresql["pg_hba"])]:
         with open(path + ".new", "w", encoding="utf-8") as file:
             file.write("\n".join(content) + "\n")
+            file.flush()
+            os.fsync(file.fileno())
         os.replace(path + ".new", path)
 
 

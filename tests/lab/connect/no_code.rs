@@ -66,7 +66,7 @@ pub fn an_api_ends_in_a_table_and_a_moving_chart_with_security(lab: &mut Lab) {
 }
 
 /// Deploys the example to a host of 2 GB, with these lines before its inventory.
-fn deploy_example(lab: &mut Lab, cli: &Cli, first_lines: &str) -> PathBuf {
+pub fn deploy_example(lab: &mut Lab, cli: &Cli, first_lines: &str) -> PathBuf {
     lab.reset_hosts();
     lab.run(&["memory", "pi1", "2048"]);
     let read = |name| std::fs::read_to_string(project_path("examples/velib").join(name)).unwrap();

@@ -5,7 +5,7 @@ import org.apache.hadoop.hbase.client.*;
 import org.apache.hadoop.hbase.util.Bytes;
 
 /** Writes rows and reads them again: `put FROM TO`, `check FROM TO`, `until FILE FROM` (as long as there is no such file; each row
- * that was acknowledged must be there in the end). */
+ * that was acknowledged must be there in the end), `stream` (the numbers of the standard input, each printed once it is acknowledged). */
 public class Rows {
     static final TableName NAME = TableName.valueOf("rows");
     static final byte[] FAMILY = Bytes.toBytes("f");
@@ -51,6 +51,11 @@ public class Rows {
                             lost++;
                             System.out.println(error);
                         }
+                    }
+                } else if (words[0].equals("stream")) {
+                    for (var input = new Scanner(System.in); input.hasNextLong(); System.out.println(n)) {
+                        n = input.nextLong();
+                        put(table, n);
                     }
                 } else {
                     for (n = Long.parseLong(words[1]); n < Long.parseLong(words[2]); n++) {

@@ -61,7 +61,7 @@ pub fn run_client(lab: &Lab, host: &str, args: &str) -> String {
 }
 
 /// Returns a script that runs the client, and compiles it on first use.
-fn client_script(args: &str) -> String {
+pub fn client_script(args: &str) -> String {
     let source = sdtd_model::format::shell::quote(CLIENT_SOURCE);
     format!(
         "export SDTD_INSTANCE=x; mkdir -p /tmp/rows && cd /tmp/rows && . /etc/hbase/tools/run.sh && JAVA=/opt/java/bin/java && \

@@ -1,8 +1,8 @@
 //! The full stack of `examples/sdtd`: deployed despite kills, rolled under load, scaled,
 //! and with hosts replaced or lost. Each test reuses the cluster of the previous one.
 
-mod hbase;
-mod hdfs;
+pub mod hbase;
+pub mod hdfs;
 pub(super) mod pages;
 
 use std::path::{Path, PathBuf};

@@ -197,20 +197,30 @@ impl RowWriter {
             (record.acknowledged.clone(), failures, longest)
         };
 
-        let rows = Client::default().read_rows().expect("the rows are read");
-        let lost: Vec<&u64> = acknowledged.difference(&rows).collect();
         let longest = u64::try_from(longest.as_millis()).unwrap();
-
-        report_progress(&format!(
-            "{change}: {} rows acknowledged, {} lost, the longest write took {longest} ms",
-            acknowledged.len(),
-            lost.len()
-        ));
-
-        assert!(!acknowledged.is_empty(), "{change}: nothing was written");
-        assert!(lost.is_empty(), "{change}: lost rows: {lost:?}");
+        report_progress(&format!("{change}: the longest write took {longest} ms"));
+        Self::assert_stored(&acknowledged, change);
         assert!(failures.is_empty(), "{change}: failed writes: {failures:?}");
         assert_pause_within(longest, ROLL_PAUSE_MS);
+    }
+
+    /// Stops writing without waiting for the write in flight, and returns the acknowledged rows.
+    pub fn stop(mut self) -> BTreeSet<u64> {
+        self.thread = None;
+        lock(&self.record).acknowledged.clone()
+    }
+
+    /// Checks that the table has all these rows.
+    pub fn assert_stored(acknowledged: &BTreeSet<u64>, change: &str) {
+        let rows = Client::default().read_rows().expect("the rows are read");
+        let lost: Vec<&u64> = acknowledged.difference(&rows).collect();
+        let count = acknowledged.len();
+        report_progress(&format!(
+            "{change}: {count} rows acknowledged, {} lost",
+            lost.len()
+        ));
+        assert!(count > 0, "{change}: nothing was written");
+        assert!(lost.is_empty(), "{change}: lost rows: {lost:?}");
     }
 }
 

@@ -9,6 +9,8 @@
 //! 4. A partition that stays unavailable is reported; the others are still read.
 //! 5. So are offsets behind an open transaction: at the end, or while following once it has been
 //!    open for the time limit.
+//! 6. If a partition has lost messages that were read, the consumer goes back to where the new ones
+//!    begin (`read_history`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -20,7 +22,7 @@ use tokio::task::JoinSet;
 use tracing::debug;
 
 use sdtd_driver::messaging::{
-    ConsumerOptions, LogPosition, MessageSink, PartitionOffsets, PartitionSelection, TopicPartition,
+    ConsumerOptions, LogPosition, MessageSink, OffsetMetadata, PartitionSelection, TopicPartition,
 };
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -28,8 +30,9 @@ use sdtd_model::text_for_people::join_first;
 
 use super::client::{MessagingClient, RETRY_PAUSE};
 use super::group_admin::name_partitions;
-use super::group_membership::{AssignedOffsets, GroupMembership, is_temporary};
+use super::group_membership::{AssignedOffsets, Delivered, GroupMembership, is_temporary};
 use super::partition_leaders::PartitionLeaders;
+use super::read_history::{MessageMark, ReadHistory, Refetched, Validation};
 use super::record_batches::BatchReader;
 use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, waiting_fetch_request};
 use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
@@ -39,6 +42,9 @@ const FETCH_WAIT_MS: i32 = 200;
 /// How long a response is passed to a slow sink before offsets are committed; the rest is fetched
 /// again.
 const DELIVERY_TIME: Duration = Duration::from_secs(1);
+
+/// A pause between two responses in which the brokers may have restarted unnoticed.
+const MAX_UNCHECKED_PAUSE: Duration = Duration::from_secs(5);
 
 /// What a consumer does if the offset that it wants does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,11 +83,11 @@ pub(crate) async fn consume_topic(
         }
         PartitionSelection::Given(partitions) => {
             let assigned = partitions.iter().map(|partition| (*partition, None));
-            consumer.replace_assignment(assigned.collect());
+            consumer.replace_assignment(assigned.collect(), &OffsetMetadata::new());
             consumer.read_assigned(None).await.map(drop)
         }
         PartitionSelection::Resumed(offsets) => {
-            consumer.replace_assignment(offsets.clone());
+            consumer.replace_assignment(offsets.clone(), &OffsetMetadata::new());
             consumer.read_assigned(None).await.map(drop)
         }
         PartitionSelection::Group(group) => {
@@ -100,6 +106,8 @@ enum NextRead {
     Lookup(LogPosition),
     /// At this offset.
     Fetch(i64),
+    /// At `offset`, or at the first message after `time_ms` if that is earlier.
+    Rewind { offset: i64, time_ms: i64 },
 }
 
 /// Since when and why a partition can't be read.
@@ -125,9 +133,65 @@ struct PartitionCursor {
     /// The broker that was asked last.
     last_leader: Option<i32>,
     failure: Option<ReadFailure>,
+    history: ReadHistory,
+    /// When the last response without an error was handled.
+    answered_at: Instant,
 }
 
 impl PartitionCursor {
+    /// Returns what to ask the leader for: a message of the history while that is validated.
+    fn next_request(&mut self) -> NextRead {
+        if self.failure.is_some() || self.answered_at.elapsed() > MAX_UNCHECKED_PAUSE {
+            self.history.begin_validation();
+        }
+        let refetched = self.history.offset_to_refetch();
+        refetched.map_or(self.next, NextRead::Fetch)
+    }
+
+    /// Takes the answer to a request of a validation. Returns a note if the partition was truncated.
+    fn validate(&mut self, id: &TopicPartition, refetched: Refetched) -> Option<String> {
+        let NextRead::Fetch(offset) = self.next else {
+            return None;
+        };
+        match self.history.compare(refetched) {
+            Validation::Continues | Validation::Intact => None,
+            Validation::DivergesAt(resumed) => {
+                self.next = NextRead::Fetch(resumed);
+                Some(describe_truncation(id, offset, resumed))
+            }
+            Validation::DivergesAfter(time_ms) => {
+                self.next = NextRead::Rewind { offset, time_ms };
+                None
+            }
+        }
+    }
+
+    /// Continues at an offset that was looked up. Returns a note if it is not the wanted one.
+    fn continue_at(&mut self, id: &TopicPartition, found: i64, is_member: bool) -> Option<String> {
+        let wanted = std::mem::replace(&mut self.next, NextRead::Fetch(found));
+        match wanted {
+            NextRead::Rewind { offset, .. } if found < offset => {
+                Some(describe_truncation(id, offset, found))
+            }
+            // The marks have only expired.
+            NextRead::Rewind { offset, .. } => {
+                self.next = NextRead::Fetch(offset);
+                None
+            }
+            // Another client has committed it, so nothing tells where the new messages begin.
+            NextRead::Lookup(LogPosition::Offset(offset)) if is_member && found < offset => {
+                self.next = NextRead::Lookup(LogPosition::Start);
+                Some(format!(
+                    "{id}: the group's offset {offset} is beyond the end, {found}; reading from the start"
+                ))
+            }
+            NextRead::Lookup(LogPosition::Offset(offset)) if offset != found => {
+                Some(describe_offset_jump(id, offset, found))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the broker whose response is awaited; `None` if no request is in flight.
     fn awaited_broker(&self) -> Option<i32> {
         self.last_leader.filter(|_| self.is_in_flight)
@@ -218,7 +282,7 @@ impl TopicConsumer<'_> {
                 joined = membership.join(topic, *timeout) => joined,
                 () = stop.wait_until_requested() => return Ok(()),
             };
-            let assigned = match joined {
+            let (assigned, metadata) = match joined {
                 Err(error) if *is_following && is_temporary(&error) => {
                     self.sink
                         .show_note(&format!("still trying to join the group: {error}"));
@@ -235,7 +299,7 @@ impl TopicConsumer<'_> {
                 ),
             });
 
-            self.replace_assignment(assigned);
+            self.replace_assignment(assigned, &metadata);
             let end = self.read_assigned(Some(membership)).await;
             let committed = membership
                 .release_assignment(*timeout)
@@ -250,12 +314,20 @@ impl TopicConsumer<'_> {
         }
     }
 
-    /// Replaces the partitions to read, and abandons the requests in flight.
-    fn replace_assignment(&mut self, assigned: AssignedOffsets) {
+    /// Replaces the partitions to read, and abandons the requests in flight. `metadata` is that of
+    /// the committed offsets.
+    fn replace_assignment(&mut self, assigned: AssignedOffsets, metadata: &OffsetMetadata) {
         self.requests = JoinSet::new();
-        self.cursors.clear();
+        let mut earlier = std::mem::take(&mut self.cursors);
         for (partition, committed) in assigned {
             self.add_cursor(partition, committed);
+            if let (Some(committed), Some(cursor)) = (committed, self.cursors.get_mut(&partition)) {
+                let text = metadata.get(&TopicPartition::new(&self.options.topic, partition));
+                let mark = text.and_then(|text| MessageMark::from_metadata(text, committed));
+                let earlier = earlier.remove(&partition);
+                cursor.history = earlier.map(|one| one.history).unwrap_or_default();
+                cursor.history.resume_at(committed, mark);
+            }
         }
     }
 
@@ -285,6 +357,8 @@ impl TopicConsumer<'_> {
                 is_in_flight: false,
                 last_leader: None,
                 failure: None,
+                history: ReadHistory::default(),
+                answered_at: Instant::now(),
             },
         );
     }
@@ -366,18 +440,21 @@ impl TopicConsumer<'_> {
             .with_help("`sdtd status` shows which brokers are down"))
     }
 
-    /// Returns the offset of the next message in each partition where it is known.
-    fn next_offsets(&self) -> PartitionOffsets {
-        let known = self
-            .cursors
-            .iter()
-            .filter_map(|(partition, cursor)| match cursor.next {
-                NextRead::Fetch(offset) => {
-                    Some((TopicPartition::new(&self.options.topic, *partition), offset))
-                }
-                NextRead::Lookup(_) => None,
-            });
-        known.collect()
+    /// Returns the offset of the next message in each partition where it is known, with the mark of
+    /// the last one as its metadata.
+    fn next_offsets(&self) -> Delivered {
+        let mut delivered = Delivered::default();
+        for (partition, cursor) in &self.cursors {
+            let is_valid = cursor.history.offset_to_refetch().is_none();
+            if let (NextRead::Fetch(offset), true) = (cursor.next, is_valid) {
+                let id = TopicPartition::new(&self.options.topic, *partition);
+                let mark = cursor.history.newest();
+                let metadata = mark.map(|mark| mark.to_metadata(offset));
+                delivered.offsets.insert(id.clone(), offset);
+                delivered.metadata.insert(id, metadata.unwrap_or_default());
+            }
+        }
+        delivered
     }
 
     /// Starts a request to each idle broker that leads partitions which are still to be read.
@@ -402,7 +479,7 @@ impl TopicConsumer<'_> {
                     reads
                         .entry(leader)
                         .or_default()
-                        .insert(*partition, cursor.next);
+                        .insert(*partition, cursor.next_request());
                     failing.extend(cursor.failure.as_ref().map(|_| leader));
                 }
             }
@@ -440,6 +517,10 @@ impl TopicConsumer<'_> {
             mut answers,
         } = response;
         let until = Instant::now() + DELIVERY_TIME;
+        let is_member = matches!(self.options.partitions, PartitionSelection::Group(_));
+        // A reader of a fixed range, or one that checks for losses itself, must not go back.
+        let keeps_history =
+            self.missing_offset == MissingOffset::Skip && (self.options.is_following || is_member);
 
         for (partition, cursor) in self
             .cursors
@@ -462,13 +543,9 @@ impl TopicConsumer<'_> {
                     continue;
                 }
                 Ok(Some(PartitionAnswer::Offset(offset))) => {
-                    if let NextRead::Lookup(LogPosition::Offset(wanted)) = cursor.next
-                        && wanted != offset
-                    {
-                        self.sink
-                            .show_note(&describe_offset_jump(&id, wanted, offset));
+                    if let Some(note) = cursor.continue_at(&id, offset, is_member) {
+                        self.sink.show_note(&note);
                     }
-                    cursor.next = NextRead::Fetch(offset);
                     continue;
                 }
                 Ok(Some(PartitionAnswer::Records(data))) => data,
@@ -477,13 +554,19 @@ impl TopicConsumer<'_> {
             let NextRead::Fetch(offset) = cursor.next else {
                 continue;
             };
+            let refetched_offset = cursor.history.offset_to_refetch();
             match BrokerRefusal::from_code(format!("broker {broker}"), data.error_code, None) {
                 Some(refusal) if refusal.code == ResponseError::OffsetOutOfRange => {
                     if self.missing_offset == MissingOffset::Fail {
                         let cause = format!("{id}: offset {offset} does not exist");
                         return Err(Problem::new(ErrorCode::ServiceRefused, cause));
                     }
-                    cursor.next = NextRead::Lookup(LogPosition::Offset(offset));
+                    cursor.failure = None;
+                    if refetched_offset.is_some() {
+                        cursor.validate(&id, Refetched::OutOfRange);
+                    } else if !cursor.history.begin_validation() {
+                        cursor.next = NextRead::Lookup(LogPosition::Offset(offset));
+                    }
                     continue;
                 }
                 Some(refusal) if refusal.code.is_retriable() => {
@@ -498,10 +581,20 @@ impl TopicConsumer<'_> {
                 .failure
                 .take()
                 .is_some_and(|failure| failure.is_overdue);
-            if self.options.is_following {
-                if was_overdue {
-                    self.sink.show_note(&format!("{id} is available again"));
+            cursor.answered_at = Instant::now();
+            if was_overdue && self.options.is_following {
+                self.sink.show_note(&format!("{id} is available again"));
+            }
+            if let Some(at) = refetched_offset {
+                let found = find_message_at(*data, at, self.options.is_following)
+                    .map_err(|error| decoding_problem(&id, at, &error))?;
+                if let Some(note) = found.and_then(|found| cursor.validate(&id, found)) {
+                    self.sink.show_note(&note);
                 }
+                continue;
+            }
+
+            if self.options.is_following {
                 let is_held_up = (data.last_stable_offset..data.high_watermark).contains(&offset);
                 if is_held_up && cursor.is_due_to_report_hold_up(offset, self.options.timeout) {
                     self.sink
@@ -513,7 +606,8 @@ impl TopicConsumer<'_> {
             }
 
             let mut next = offset;
-            let delivered = deliver_records(*data, &mut next, until, self.sink);
+            let history = keeps_history.then_some(&mut cursor.history);
+            let delivered = deliver_records(*data, &mut next, until, self.sink, history);
             cursor.next = NextRead::Fetch(next);
             let flow = delivered.map_err(|error| decoding_problem(&id, next, &error))?;
             if flow.is_break() {
@@ -580,6 +674,36 @@ fn decoding_problem(id: &TopicPartition, offset: i64, error: &anyhow::Error) -> 
         .with_help("start after them with `--partition` and `--from`")
 }
 
+fn describe_truncation(partition: &TopicPartition, reached: i64, resumed: i64) -> String {
+    format!(
+        "{partition} has lost its last messages, as in a power cut, and new ones get their \
+         offsets: going back from offset {reached} to {resumed}"
+    )
+}
+
+/// Returns what a fetch at `offset` has found there; `None` if it must be repeated, since a leader
+/// that has just started may not serve that offset yet.
+fn find_message_at(
+    data: PartitionData,
+    offset: i64,
+    can_wait: bool,
+) -> anyhow::Result<Option<Refetched>> {
+    if data.records.as_ref().is_none_or(|bytes| bytes.is_empty()) {
+        let is_lost = !can_wait && offset >= data.last_stable_offset;
+        return Ok(is_lost.then_some(Refetched::OutOfRange));
+    }
+
+    let mut reader = BatchReader::of_fetched(data);
+    let mut has_batch = false;
+    while let Some(batch) = reader.read_batch()? {
+        has_batch = true;
+        if let Some(message) = batch.messages.iter().find(|one| one.offset >= offset) {
+            return Ok(Some(Refetched::Message(Some(MessageMark::of(message)))));
+        }
+    }
+    Ok(has_batch.then_some(Refetched::Message(None)))
+}
+
 fn describe_offset_jump(partition: &TopicPartition, wanted: i64, found: i64) -> String {
     if found > wanted {
         format!(
@@ -598,18 +722,29 @@ fn deliver_records(
     offset: &mut i64,
     until: Instant,
     sink: &mut dyn MessageSink,
+    mut history: Option<&mut ReadHistory>,
 ) -> anyhow::Result<ControlFlow<()>> {
     let mut reader = BatchReader::of_fetched(data);
     while let Some(batch) = reader.read_batch()? {
-        for message in &batch.messages {
-            if message.offset < *offset {
-                continue;
-            }
+        let mut last_delivered = None;
+        let mut early_end = None;
+        let first = *offset;
+        for message in batch.messages.iter().filter(|one| one.offset >= first) {
             let flow = sink.accept_message(message);
             *offset = message.offset + 1;
+            last_delivered = Some(message);
             if flow.is_break() || Instant::now() > until {
-                return Ok(flow);
+                early_end = Some(flow);
+                break;
             }
+        }
+
+        // A broker loses whole batches, so one mark for each is exact.
+        if let (Some(history), Some(message)) = (&mut history, last_delivered) {
+            history.record(MessageMark::of(message));
+        }
+        if let Some(flow) = early_end {
+            return Ok(flow);
         }
         *offset = batch.next_offset.max(*offset);
     }
@@ -629,6 +764,10 @@ async fn ask_leader(
     for (partition, next) in reads {
         match next {
             NextRead::Lookup(position) => lookups.entry(*position).or_default().push(*partition),
+            NextRead::Rewind { time_ms, .. } => {
+                let position = LogPosition::Time(*time_ms);
+                lookups.entry(position).or_default().push(*partition);
+            }
             NextRead::Fetch(offset) => fetches.push((*partition, *offset)),
         }
     }

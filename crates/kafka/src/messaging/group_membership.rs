@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use sdtd_driver::messaging::{OffsetMetadata, PartitionOffsets};
+use sdtd_driver::messaging::{ConsumerGroup, OffsetMetadata, PartitionOffsets};
 use sdtd_model::StopSignal;
 
 use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
@@ -56,12 +56,19 @@ pub(super) fn is_temporary(error: &BrokerError) -> bool {
 /// The indexes of a member's partitions, each with the group's committed offset if it has one.
 pub(super) type AssignedOffsets = BTreeMap<i32, Option<i64>>;
 
+/// The offsets up to which messages were delivered, with the metadata to commit beside them.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Delivered {
+    pub offsets: PartitionOffsets,
+    pub metadata: OffsetMetadata,
+}
+
 /// A consumer's membership in a group. While it lasts, a task sends heartbeats and commits
 /// delivered offsets.
 pub(super) struct GroupMembership {
     client: MessagingClient,
     identity: MemberIdentity,
-    delivered: watch::Sender<PartitionOffsets>,
+    delivered: watch::Sender<Delivered>,
     heartbeats: JoinSet<Result<()>>,
     /// Set by the heartbeat task when the group begins a rebalance.
     rebalance: StopSignal,
@@ -79,9 +86,13 @@ impl GroupMembership {
         }
     }
 
-    /// Joins the group, starts heartbeats and returns the assignment; fails if no coordinator works
-    /// for `timeout`.
-    pub async fn join(&mut self, topic: &str, timeout: Duration) -> Result<AssignedOffsets> {
+    /// Joins the group, starts heartbeats and returns the assignment with the metadata of its
+    /// offsets; fails if no coordinator works for `timeout`.
+    pub async fn join(
+        &mut self,
+        topic: &str,
+        timeout: Duration,
+    ) -> Result<(AssignedOffsets, OffsetMetadata)> {
         let mut last_contact = Instant::now();
         let mut rejoins = 0;
         loop {
@@ -113,7 +124,7 @@ impl GroupMembership {
 
     /// Joins and syncs the group once, assigning partitions if leader; returns its own with their
     /// committed offsets.
-    async fn try_join(&mut self, topic: &str) -> Result<AssignedOffsets> {
+    async fn try_join(&mut self, topic: &str) -> Result<(AssignedOffsets, OffsetMetadata)> {
         let group = self.identity.group.clone();
         let coordinator = self.client.find_coordinator(&group).await?;
 
@@ -163,16 +174,16 @@ impl GroupMembership {
             .await?;
         check_group_error(&group, synced.error_code)?;
 
-        let committed = self
-            .client
-            .fetch_committed_offsets(coordinator, &group)
-            .await?;
+        let mut stored = ConsumerGroup {
+            name: group.to_string(),
+            ..ConsumerGroup::default()
+        };
+        self.client.add_offsets(coordinator, &mut stored).await?;
         let assigned = decode_assignment(&synced.assignment)
             .into_iter()
             .filter(|id| id.topic == topic);
-        Ok(assigned
-            .map(|id| (id.partition, committed.get(&id).copied()))
-            .collect())
+        let offsets = assigned.map(|id| (id.partition, stored.committed.get(&id).copied()));
+        Ok((offsets.collect(), stored.metadata))
     }
 
     /// Fetches all topics, and divides the partitions of each into ranges for the members that
@@ -219,9 +230,11 @@ impl GroupMembership {
     }
 
     /// Notes the offsets up to which messages were delivered; the next heartbeat commits them.
-    pub fn mark_delivered(&self, offsets: PartitionOffsets) {
-        self.delivered
-            .send_modify(|delivered| delivered.extend(offsets));
+    pub fn mark_delivered(&self, more: Delivered) {
+        self.delivered.send_modify(|delivered| {
+            delivered.offsets.extend(more.offsets);
+            delivered.metadata.extend(more.metadata);
+        });
     }
 
     /// Whether the member must join again, because a rebalance has begun or its heartbeats have
@@ -241,7 +254,7 @@ impl GroupMembership {
     /// `timeout`.
     pub async fn release_assignment(&mut self, timeout: Duration) -> Result<()> {
         self.heartbeats.shutdown().await;
-        let offsets = self.delivered.send_replace(PartitionOffsets::new());
+        let Delivered { offsets, metadata } = self.delivered.send_replace(Delivered::default());
         if offsets.is_empty() {
             return Ok(());
         }
@@ -252,7 +265,7 @@ impl GroupMembership {
                 ..self.identity.clone()
             };
             self.client
-                .commit_offsets(&identity, &offsets, &OffsetMetadata::new())
+                .commit_offsets(&identity, &offsets, &metadata)
                 .await
         })
         .await
@@ -280,14 +293,14 @@ impl GroupMembership {
 async fn send_heartbeats(
     client: MessagingClient,
     identity: MemberIdentity,
-    delivered: watch::Receiver<PartitionOffsets>,
+    delivered: watch::Receiver<Delivered>,
     rebalance: StopSignal,
 ) -> Result<()> {
     let request = HeartbeatRequest::default()
         .with_group_id(identity.group.clone())
         .with_member_id(identity.member_id.clone())
         .with_generation_id(identity.generation);
-    let mut committed = PartitionOffsets::new();
+    let mut committed = Delivered::default();
     loop {
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
         let response = client
@@ -301,12 +314,12 @@ async fn send_heartbeats(
         }
         check_group_error(&identity.group, response.error_code)?;
 
-        let offsets = delivered.borrow().clone();
-        if offsets != committed {
+        let latest = delivered.borrow().clone();
+        if latest != committed {
             client
-                .commit_offsets(&identity, &offsets, &OffsetMetadata::new())
+                .commit_offsets(&identity, &latest.offsets, &latest.metadata)
                 .await?;
-            committed = offsets;
+            committed = latest;
         }
     }
 }

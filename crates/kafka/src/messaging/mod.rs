@@ -11,6 +11,7 @@ mod log_tail;
 mod offset_lookup;
 mod partition_leaders;
 pub(crate) mod producer;
+mod read_history;
 pub(crate) mod record_batches;
 mod record_codec;
 mod requests;

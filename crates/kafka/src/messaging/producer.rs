@@ -375,6 +375,10 @@ impl<'a> TopicProducer<'a> {
         } else if refusal.code.is_retriable() {
             queue.last_error = Some(refusal.to_string());
             Ok(())
+        } else if refusal.code == ResponseError::OutOfOrderSequenceNumber {
+            let help = "the partition has lost messages that it had acknowledged, as in a power cut \
+                        of all hosts; `sdtd status` says when. Send them again";
+            Err(Problem::from(BrokerError::Refused(vec![refusal])).with_help(help))
         } else {
             Err(BrokerError::Refused(vec![refusal]).into())
         }

@@ -110,6 +110,8 @@ fn format_promql_condition(
             "host",
         ),
         AlertKind::HostRefuses
+        | AlertKind::GroupBeyondEnd
+        | AlertKind::PowerCut
         | AlertKind::ClusterDrifted
         | AlertKind::DriftUnknown
         | AlertKind::BackupFailed => {

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_facts::HostFacts;
+use sdtd_facts::{HostFacts, is_garbled};
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 
@@ -24,11 +24,18 @@ use super::empty_data_guard::EmptyDataGuard;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InitializedData(BTreeSet<String>);
 
+/// Returns the lines of a list without those that damage has cut off or garbled.
+fn intact_lines(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.split_inclusive('\n');
+    let whole = lines.filter_map(|line| line.strip_suffix('\n'));
+    whole.filter(|line| !is_garbled(line))
+}
+
 impl InitializedData {
     /// Parses one host's list of data folders that have held data.
     #[must_use]
     pub fn parse(text: &str) -> Self {
-        Self(text.lines().map(str::to_owned).collect())
+        Self(intact_lines(text).map(str::to_owned).collect())
     }
 
     /// Merges the lists of all hosts. Renamed and replaced hosts get their present names.
@@ -38,7 +45,7 @@ impl InitializedData {
         for file in Self::data_list_texts(cluster, facts) {
             let to_current_line =
                 |line: &str| current_instances::line_with_current_instance(cluster, line);
-            lines.extend(file.lines().map(to_current_line));
+            lines.extend(intact_lines(file).map(to_current_line));
         }
         Self(lines)
     }
@@ -62,6 +69,14 @@ impl InitializedData {
     pub fn has_instance(&self, id: &InstanceId) -> bool {
         let prefix = format!("{id} ");
         self.0.iter().any(|line| line.starts_with(&prefix))
+    }
+
+    /// Returns the folders of an instance that are known to have had data.
+    #[must_use]
+    pub fn folders_of(&self, id: &InstanceId) -> Vec<String> {
+        let prefix = format!("{id} ");
+        let folders = self.0.iter().filter_map(|line| line.strip_prefix(&prefix));
+        folders.map(str::to_owned).collect()
     }
 
     /// Whether any instance of the same role is known to have had data.

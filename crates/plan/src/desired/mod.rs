@@ -6,6 +6,7 @@
 
 pub(crate) mod compare;
 pub(crate) mod config_fingerprint;
+pub mod damage;
 pub(crate) mod empty_data_guard;
 pub(crate) mod initialized_data;
 

@@ -165,6 +165,7 @@ fn ask_for_instance(
     }
     if let Some(certificate) = &desired.certificate {
         request.markers.insert(certificate.paths.key.clone());
+        request.keys.insert(certificate.paths.key.clone());
     }
     ask_for_inner_folders(request, desired);
 

@@ -9,12 +9,14 @@ use sdtd_plan_model::move_records::format_move_records;
 use sdtd_plan_model::{FolderClaim, Step};
 
 use crate::desired::compare::StepCollector;
+use crate::desired::damage::is_invalid_json;
 use crate::desired::{DesiredFile, DesiredFolder, sdtd_file};
 use crate::hosts::paths::{HostPaths, is_hook_path};
 use crate::hosts::role_moves;
 use crate::input::PlanError;
 use crate::parallel;
 use crate::records::predicted_facts::facts_after_waves;
+use crate::records::unfinished_restores::find_unfinished_restores;
 use crate::transitions::secret_settings::{
     SecretSetting, restore_secret_values, secret_settings, secrets_file_text,
     secrets_file_text_without, secrets_of_hosts,
@@ -162,12 +164,19 @@ fn preparation_steps(
 
     steps.add_folder(facts, &sdtd_folder(paths.state_folder()), root.as_ref());
     if let Some(ledger) = facts.ledger.as_ref().filter(|_| facts.is_ledger_derived) {
-        let file = DesiredFile {
+        // The facts have only the entries of a damaged ledger. Garbled text stands for any content.
+        let path = paths.ledger_file();
+        let is_damaged = facts.damaged_files.contains(&path);
+        steps.steps.push(Step::File {
+            path,
+            before: is_damaged.then(|| "\0".to_owned()),
+            after: ledger.to_text(),
+            owner: root.clone(),
+            mode: "0644".to_owned(),
             is_internal: false,
-            ..sdtd_file(paths.ledger_file(), ledger.to_text())
-        };
-        steps.add_file(facts, &file, root.as_ref());
+        });
     }
+    push_restore_list_repair(stage, &paths, facts, &mut steps);
 
     // Before the record, which says that the secrets exist.
     if let Some(text) = secrets_file_text(files.secrets, &paths, facts, |key| {
@@ -208,6 +217,28 @@ fn preparation_steps(
     let block = has_block.then(|| block.join("\n"));
     steps.add_block(facts, &paths.profile_file(), &paths.block_name(), block);
     Ok(steps)
+}
+
+/// Replaces a damaged list of unfinished restores by what the other hosts know.
+fn push_restore_list_repair(
+    stage: &StageContext<'_>,
+    paths: &HostPaths,
+    facts: &HostFacts,
+    steps: &mut StepCollector,
+) {
+    let path = paths.unfinished_restores_file();
+    let file = facts.files.get(&path);
+    if !file.is_some_and(|file| is_invalid_json(&file.text)) {
+        return;
+    }
+
+    let restores = find_unfinished_restores(stage.input);
+    if restores.is_empty() {
+        steps.steps.push(Step::remove(path));
+    } else {
+        let file = sdtd_file(path, serde_json::to_string(&restores).unwrap_or_default());
+        steps.add_file(facts, &file, system_file_owner(paths).as_ref());
+    }
 }
 
 fn push_hooks(

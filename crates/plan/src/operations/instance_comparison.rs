@@ -5,6 +5,7 @@
 //! 1. An instance that does not run is started.
 //! 2. One that runs with other files than it should is restarted. That is judged by the fingerprint
 //!    with which it started, not by the files on disk: an interrupted run may have written them.
+//!    One with a damaged file is restarted too.
 //! 3. One that keeps crashing is restarted, without gates.
 //! 4. It reloads its files, or takes new settings while it runs, where that is enough.
 
@@ -19,10 +20,13 @@ use crate::desired::compare::StepCollector;
 use crate::desired::config_fingerprint::{
     ConfigFingerprint, FingerprintDifference, compare_fingerprint, keep_earlier_fingerprint,
 };
+use crate::desired::damage::{is_damaged, is_deployed_as_desired};
 use crate::desired::{
     DesiredFile, DesiredInitStep, DesiredInstance, knows_too_few_members, sdtd_file,
 };
 use crate::hosts::paths::HostPaths;
+use crate::records::missing_data::has_data_to_set_aside;
+use crate::records::predicted_facts::empty_folder;
 use crate::transitions::finalization::pinned_keys;
 
 use super::command_plan::unit_step;
@@ -59,6 +63,11 @@ impl RoleContext<'_> {
             because: Vec::new(),
         };
 
+        let is_reinitialized = self.stage.is_reinitialized(&desired.member.id);
+        let sets_aside = is_reinitialized && has_data_to_set_aside(self.stage.context, desired);
+        let emptied = sets_aside.then(|| set_data_aside(desired, facts, &mut found.steps));
+        let facts = emptied.as_ref().unwrap_or(facts);
+
         let state = sdtd_folder(paths.unit_state_folder(&desired.member.unit));
         found.steps.add_folder(facts, &state, root.as_ref());
         for folder in &desired.dirs {
@@ -93,8 +102,12 @@ impl RoleContext<'_> {
         self.push_init_steps(desired, facts, &mut found.steps);
 
         found.change = self.plan_unit_change(desired, facts, &mut found);
-        if self.stage.is_reinitialized(&desired.member.id) {
-            let reason = "its data are lost, and it starts empty";
+        if is_reinitialized {
+            let reason = if sets_aside {
+                "its data are moved aside, and it starts empty"
+            } else {
+                "its data are lost, and it starts empty"
+            };
             found.because.push(reason.to_owned());
             found.change = InstanceChange::Reinitialize;
         }
@@ -179,7 +192,11 @@ impl RoleContext<'_> {
         }
 
         let difference = compare_fingerprint(desired, facts, &unit);
-        let need = self.restart_need(desired, difference, &unit);
+        let need = if has_damaged_configuration(desired, facts) {
+            RestartNeed::Because("it may have started with a damaged file".to_owned())
+        } else {
+            self.restart_need(desired, difference, &unit)
+        };
         let lacks_members = self.lacks_members(desired, &unit);
         if difference != FingerprintDifference::Nothing || lacks_members {
             debug!(
@@ -272,6 +289,33 @@ impl InstanceComparison {
             self.because.push(name);
         }
     }
+}
+
+/// Adds the steps that stop an instance and move its data aside. Returns the facts after them.
+fn set_data_aside(
+    desired: &DesiredInstance,
+    facts: &HostFacts,
+    steps: &mut StepCollector,
+) -> HostFacts {
+    let mut facts = facts.clone();
+    steps.add_unit_change(&desired.member.unit, UnitChange::Stop, desired.stop_within);
+    facts.units.remove(&desired.member.unit);
+    for path in &desired.data {
+        steps.steps.push(Step::SetAside { path: path.clone() });
+        empty_folder(&mut facts, path);
+    }
+    facts
+}
+
+/// Whether a file that an instance reads at its start is damaged. Its fingerprint does not show that.
+fn has_damaged_configuration(desired: &DesiredInstance, facts: &HostFacts) -> bool {
+    let is_current = is_deployed_as_desired(desired, facts);
+    let files = desired.files.iter().chain([&desired.unit]);
+    let mut read_at_start = files.filter(|file| file.on_change != FileChangeAction::Nothing);
+    read_at_start.any(|file| {
+        let now = facts.files.get(&file.path);
+        now.is_some_and(|now| is_damaged(&now.text, &file.text, is_current))
+    })
 }
 
 fn needs_reload(desired: &DesiredInstance, unit: &UnitFact) -> bool {

@@ -46,7 +46,14 @@ use super::host_preparation::{record_text, system_file_owner, with_temporary_hoo
 const DELETE_WITHIN: u64 = 600;
 
 /// The files in a unit's state folder that only a unit which exists needs.
-pub(crate) const UNIT_STATE_FILES: [&str; 5] = ["ctl", "wanted", "running", "pid", "start-java"];
+pub(crate) const UNIT_STATE_FILES: [&str; 6] = [
+    "ctl",
+    "wanted",
+    "running",
+    "pid",
+    "start-java",
+    "track-boots",
+];
 
 /// Returns the services that this plan removes or whose data it deletes, in the order of their
 /// stop.

@@ -8,11 +8,12 @@ use sdtd_model::id::{HostName, InstanceId};
 
 use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
+use crate::hosts::paths::HostPaths;
 use crate::hosts::role_moves;
 use crate::render::context::RenderContext;
 
 /// Refuses to start instances that lost their data, unless they are to be reinitialized. It also
-/// refuses to reinitialize those that did not.
+/// refuses to reinitialize one that has data of which no other instance has a copy.
 #[must_use]
 pub(crate) fn empty_start_refusals(
     context: &RenderContext<'_>,
@@ -43,13 +44,47 @@ pub(crate) fn empty_start_refusals(
     // An interrupted reinitialization may have left files in the folders.
     let begun = role_moves::instances_to_reinitialize(context.cluster, context.facts);
     for id in instances_to_reinitialize {
-        if !lost.contains_key(id) && !begun.contains(id) {
-            let cause = format!("--reinitialize {id}: this instance has not lost its data");
-            let help = "leave out `--reinitialize`; `sdtd status` shows all instances";
-            problems.push(Problem::new(ErrorCode::InvalidArgument, cause).with_help(help));
+        let is_placed = desired.iter().any(|one| &one.member.id == id);
+        let role = context.catalog.role_spec(&id.service, &id.role);
+        let data = role.and_then(|role| role.data.as_ref());
+        let has_copies = data.is_some_and(|data| !data.may_reinitialize.is_empty());
+        if lost.contains_key(id) || begun.contains(id) || (is_placed && has_copies) {
+            continue;
         }
+
+        let why = if is_placed {
+            "this instance has not lost its data, and no other instance has a copy of them"
+        } else {
+            "no reachable host has this instance"
+        };
+        let cause = format!("--reinitialize {id}: {why}");
+        let help = "leave out `--reinitialize`; `sdtd status` shows all instances";
+        problems.push(Problem::new(ErrorCode::InvalidArgument, cause).with_help(help));
     }
     problems
+}
+
+/// Whether an instance that is to be reinitialized still has its old data, which must be moved
+/// aside first.
+#[must_use]
+pub(crate) fn has_data_to_set_aside(
+    context: &RenderContext<'_>,
+    desired: &DesiredInstance,
+) -> bool {
+    let id = &desired.member.id;
+    let facts = &context.facts[&id.host];
+    let on_all_hosts = InitializedData::from_hosts(context.cluster, context.facts);
+    if !on_all_hosts.lost_folders(desired, facts).is_empty() {
+        return false;
+    }
+
+    // A host's own list drops the instance just before it starts empty. After that, its folders
+    // have the beginning of the new copy.
+    let paths = HostPaths::new(context.cluster, &context.cluster.hosts[&id.host]);
+    let own_list = facts.files.get(&paths.initialized_data_file());
+    let is_listed =
+        own_list.is_some_and(|file| InitializedData::parse(&file.text).has_instance(id));
+    is_listed || !role_moves::instances_to_reinitialize(context.cluster, context.facts).contains(id)
 }
 
 fn wiped_host_problem<'a>(

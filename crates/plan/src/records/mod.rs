@@ -9,9 +9,11 @@
 //! - Other files have the state for a rollback (`previous_state.rs`), the folders that held data
 //!   (`missing_data.rs`), and the restores that have not ended (`unfinished_restores.rs`).
 //!
+//! `damaged_files.rs` finds those that a power cut or a failing card has damaged.
 //! `predicted_facts.rs` says what hosts will report after some steps, and `drift.rs` what has
 //! changed on them since a plan was made.
 
+pub mod damaged_files;
 pub mod drift;
 pub(crate) mod footprints;
 pub mod host_records;

@@ -6,7 +6,8 @@
 //! 3. Removal deletes the entries of the ledger, one by one.
 //!
 //! Hosts to which an earlier version deployed have no ledger. It is derived here from their record,
-//! and the next deploy writes it. Things that the record does not prove to be sdtd's stay.
+//! and the next deploy writes it. A damaged ledger is completed in the same way. Things that
+//! the record does not prove to be sdtd's stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +15,18 @@ use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::{HostFacts, HostRecord, Ledger, PathClaim};
-use sdtd_inventory::Cluster;
+use sdtd_inventory::{Cluster, Host};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::marked_block::read_marked_block;
 
-use crate::hosts::paths::HostPaths;
+use crate::desired::damage::has_sdtd_header;
+use crate::hosts::firewall::FirewallPaths;
+use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
 
-/// Gives a ledger to the facts of each host that has a record but none.
+/// Derives a ledger from the record for each host whose own is missing or damaged.
 pub fn derive_missing_ledgers(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -33,19 +36,78 @@ pub fn derive_missing_ledgers(
         let Some(host) = cluster.hosts.get(name) else {
             continue;
         };
-        if let (None, Some(record)) = (&facts.ledger, &facts.record) {
-            // A run was cut off between the record and the first entry.
-            if record.has_ledger {
-                facts.ledger = Some(Ledger::default());
-                continue;
-            }
+        let paths = HostPaths::new(cluster, host);
+        let is_torn = facts.damaged_files.contains(&paths.ledger_file());
+        let Some(record) = &facts.record else {
+            // The record precedes all else, so the lost entries had no subjects yet.
+            facts.is_ledger_derived = is_torn;
+            continue;
+        };
 
+        let ledger = if facts.ledger.is_none() && !record.has_ledger {
             debug!(host = %name, "deriving the ledger from the record of an earlier version");
-            let paths = HostPaths::new(cluster, host);
-            facts.ledger = Some(ledger_from_record(cluster, catalog, &paths, facts, record));
-            facts.is_ledger_derived = true;
-        }
+            ledger_from_record(cluster, catalog, &paths, facts, record)
+        } else if is_torn || has_unclaimed_file(facts, record) {
+            debug!(host = %name, "completing a damaged ledger from the record");
+            let ledger = complete_ledger(cluster, catalog, host, facts, record);
+            facts.damaged_files.insert(paths.ledger_file());
+            ledger
+        } else {
+            // A run may have been cut off between the record and the first entry.
+            facts.ledger.get_or_insert_default();
+            continue;
+        };
+        facts.ledger = Some(ledger);
+        facts.is_ledger_derived = true;
     }
+}
+
+/// Whether a recorded file has sdtd's header, but no ledger lists it. That reveals a ledger which
+/// was deleted, or truncated between two lines.
+fn has_unclaimed_file(facts: &HostFacts, record: &HostRecord) -> bool {
+    record.owns.iter().any(|path| {
+        let file = facts.files.get(path);
+        let mut neighbours = facts.neighbours.values();
+        file.is_some_and(|file| has_sdtd_header(&file.text))
+            && !path.contains("/var/lib/sdtd/")
+            && !facts.owns_path(path)
+            && !neighbours.any(|other| other.ledger.owns_path(path))
+    })
+}
+
+/// Returns what is left of a damaged ledger, with all that the record and the facts prove.
+fn complete_ledger(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    host: &Host,
+    facts: &HostFacts,
+    record: &HostRecord,
+) -> Ledger {
+    let paths = HostPaths::new(cluster, host);
+    let mut ledger = ledger_from_record(cluster, catalog, &paths, facts, record);
+
+    let keys = facts
+        .markers
+        .iter()
+        .filter(|path| path.ends_with(".key.pem"));
+    let firewall_unit = FirewallPaths::new(cluster, host).unit_file;
+    let firewall_unit = facts.has_path(&firewall_unit).then_some(firewall_unit);
+    for path in keys.cloned().chain(firewall_unit) {
+        ledger.paths.insert(path, PathClaim::File);
+    }
+    ledger.users.clone_from(&facts.service_accounts);
+    ledger.paths.retain(|path, claim| {
+        let is_absent_file =
+            *claim == PathClaim::File && !facts.has_path(path) && !facts.markers.contains(path);
+        !is_absent_file && !is_within(path, &paths.state_folder())
+    });
+
+    // What survives is more exact: it knows which folders were only borrowed.
+    let survivors = facts.ledger.clone().unwrap_or_default();
+    ledger.paths.extend(survivors.paths);
+    ledger.users.extend(survivors.users);
+    ledger.blocks.extend(survivors.blocks);
+    ledger
 }
 
 /// Lists the files and data folders of a record, and the standard folders of its instances.
@@ -95,7 +157,8 @@ fn ledger_from_record(
         }
     }
 
-    for service in cluster.services.keys() {
+    let services = cluster.services.keys();
+    for service in services.filter(|name| record.has_deployed(name.as_str())) {
         let link = packages::package_link(catalog, service, paths);
         if let Some(link) = link.filter(|link| !here.is_empty() && facts.links.contains_key(link)) {
             add_claim(&link, PathClaim::File);

@@ -75,6 +75,8 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
                 owner: owner_or_login(owner),
             };
 
+            host.damaged_files.remove(path);
+
             // The facts also hold the record and the ledger in parsed form.
             if path.ends_with(RECORD) {
                 host.record = parse_record(after)
@@ -127,9 +129,11 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
         Step::Certificate { path, .. } => {
             claim_path(host, path, Some(PathClaim::File));
             host.markers.insert(path.clone());
+            host.damaged_files.remove(path);
         }
         Step::Once { marker, .. } => _ = host.markers.insert(marker.clone()),
         Step::Remove { path, .. } => remove_path(host, path),
+        Step::SetAside { path } => empty_folder(host, path),
         // Nothing else may be in it by then.
         Step::RequireEmpty { .. } => {}
         Step::RemoveEmpty { path } => _ = host.dirs.remove(path),
@@ -185,6 +189,15 @@ fn apply_unit_change(
     }
 }
 
+/// Removes what is below a folder from the predicted facts of a host.
+pub(crate) fn empty_folder(host: &mut HostFacts, folder: &str) {
+    let below = format!("{folder}/");
+    host.files.retain(|path, _| !path.starts_with(&below));
+    host.dirs.retain(|path, _| !path.starts_with(&below));
+    host.links.retain(|path, _| !path.starts_with(&below));
+    host.markers.retain(|path| !path.starts_with(&below));
+}
+
 /// Adds a path to the predicted ledger of a host; does nothing without a claim.
 fn claim_path(host: &mut HostFacts, path: &str, claim: Option<PathClaim>) {
     if let Some(claim) = claim {
@@ -198,12 +211,11 @@ fn remove_path(host: &mut HostFacts, path: &str) {
     if let Some(ledger) = &mut host.ledger {
         ledger.apply_line(&format!("- path \"{path}\""));
     }
-    let below = format!("{path}/");
-    let is_outside = |other: &str| other != path && !other.starts_with(&below);
-    host.files.retain(|other, _| is_outside(other));
-    host.dirs.retain(|other, _| is_outside(other));
-    host.links.retain(|other, _| is_outside(other));
-    host.markers.retain(|other| is_outside(other));
+    empty_folder(host, path);
+    host.files.remove(path);
+    host.dirs.remove(path);
+    host.links.remove(path);
+    host.markers.remove(path);
     if let Some((_, tree)) = path.rsplit_once("/store/") {
         host.store.remove(tree);
     }

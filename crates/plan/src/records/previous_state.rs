@@ -16,6 +16,7 @@ use sdtd_model::id::{HostName, ServiceName};
 
 use crate::desired::DesiredInstance;
 use crate::desired::config_fingerprint::config_fingerprint;
+use crate::desired::damage::{is_damaged, is_deployed_as_desired};
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::paths::HostPaths;
 use crate::input::{PackageTrees, PlanInput};
@@ -28,6 +29,10 @@ use super::removed_services::is_deployed;
 
 /// The first line of the file.
 const HEAD: &str = "# What this host had before its last change; `sdtd rollback` brings it back.\n";
+
+/// The second line of the file, and its last. A file of an earlier version has neither.
+const BEGIN: &str = "begin\n";
+const END: &str = "\nend\n";
 
 /// The line after a file whose last line has no line break. Earlier versions of sdtd skip it.
 const NO_FINAL_NEWLINE: &str = "no-final-newline";
@@ -90,7 +95,7 @@ impl PreviousHostState {
     /// It has the files line by line, so that secrets can be masked by their keys.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let mut text = format!("{HEAD}target {}\n", self.target);
+        let mut text = format!("{HEAD}{BEGIN}target {}\n", self.target);
         for (name, hash) in &self.added {
             text += &format!("added {name} {hash}\n");
         }
@@ -104,7 +109,18 @@ impl PreviousHostState {
                 text += &format!("{NO_FINAL_NEWLINE}\n");
             }
         }
-        text
+        text + END.trim_start()
+    }
+
+    /// Whether the text of the file is truncated or garbled. A rollback would spread that damage.
+    #[must_use]
+    pub fn is_damaged(text: &str) -> bool {
+        let is_complete = match text.strip_prefix(HEAD) {
+            Some(rest) if rest.starts_with(BEGIN) => rest.ends_with(END),
+            Some(rest) => rest.ends_with('\n'),
+            None => false,
+        };
+        !is_complete || text.contains('\0')
     }
 
     /// Whether there is nothing to roll back.
@@ -137,14 +153,15 @@ impl PreviousHostState {
     }
 }
 
-/// Reads the state before the last change that a host keeps; `None` if it keeps none.
+/// Reads the state before the last change that a host keeps; `None` if it keeps none, or that
+/// is damaged.
 #[must_use]
 pub(crate) fn read_previous_state(
     paths: &HostPaths,
     facts: &HostFacts,
 ) -> Option<PreviousHostState> {
     let file = facts.files.get(&paths.previous_state_file())?;
-    Some(PreviousHostState::parse(&file.text))
+    (!PreviousHostState::is_damaged(&file.text)).then(|| PreviousHostState::parse(&file.text))
 }
 
 /// Returns the state that each host should keep: the present files and links that the plan changes,
@@ -188,8 +205,11 @@ pub(crate) fn states_to_keep(
             added: added.clone(),
             ..PreviousHostState::default()
         };
+        let mut here = desired.iter().filter(|one| &one.member.id.host == name);
+        let is_current = here.all(|one| is_deployed_as_desired(one, facts));
         for (path, text) in &files {
-            if let Some(old) = facts.files.get(*path).filter(|old| old.text != *text) {
+            let old = facts.files.get(*path).filter(|old| old.text != *text);
+            if let Some(old) = old.filter(|old| !is_damaged(&old.text, text, is_current)) {
                 now.files.insert((*path).to_owned(), old.text.clone());
             }
         }
@@ -205,7 +225,7 @@ pub(crate) fn states_to_keep(
         }
 
         let mut earlier = read_previous_state(&paths, facts).unwrap_or_default();
-        let had_state = !earlier.is_empty();
+        let had_state = facts.files.contains_key(&paths.previous_state_file());
         earlier.added.clear();
         if now.is_empty() {
             all.extend(had_state.then(|| (name.clone(), earlier)));

@@ -42,7 +42,6 @@ pub fn find_unfinished_restores(input: PlanInput<'_>) -> UnfinishedRestores {
         };
         match serde_json::from_str::<UnfinishedRestores>(&file.text) {
             Ok(restores) => all.extend(restores),
-            // The file is replaced as a whole, so only a person can have damaged it.
             Err(error) => {
                 debug!(host = %name, %path, %error, "ignoring a damaged list of restores")
             }

@@ -34,7 +34,7 @@ pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> Certificat
 }
 
 /// Returns what the certificate of an instance on its host says; `None` if it or its description is
-/// missing.
+/// missing or damaged.
 #[must_use]
 pub(crate) fn installed_certificate(
     cluster: &Cluster,
@@ -45,7 +45,8 @@ pub(crate) fn installed_certificate(
     let description = facts
         .files
         .get(&paths.description)
-        .filter(|_| facts.markers.contains(&paths.key))?;
+        .filter(|_| facts.markers.contains(&paths.key))
+        .filter(|_| !facts.damaged_files.contains(&paths.key))?;
     serde_json::from_str(&description.text)
 .inspect_err(|error| debug!(instance = %member.id, %error, "the description of a certificate is damaged")).ok()
 }

@@ -80,6 +80,7 @@ impl RenderContext<'_> {
             launcher.as_ref(),
         )?;
         files.extend(launcher);
+        files.extend(self.boot_tracker(&member, &data));
 
         let state = paths.unit_state_folder(&member.unit);
         let fingerprint_file = (format!("{state}/wanted"), config_fingerprint(&files, &unit));
@@ -206,6 +207,22 @@ impl RenderContext<'_> {
             mode: "0755".to_owned(),
             ..sdtd_file(path, text)
         }))
+    }
+
+    /// Returns the script with which a unit notices a power cut; `None` for an instance without
+    /// data, and on a local host, which has no units that start at boot.
+    fn boot_tracker(&self, member: &InstanceView, data: &[String]) -> Option<DesiredFile> {
+        let host = &self.cluster.hosts[&member.id.host];
+        if data.is_empty() || matches!(host.connection, HostConnection::Local { .. }) {
+            return None;
+        }
+
+        let state = HostPaths::new(self.cluster, host).unit_state_folder(&member.unit);
+        let text = self.catalog.shared_template("track-boots.sh")?;
+        Some(DesiredFile {
+            mode: "0755".to_owned(),
+            ..sdtd_file(format!("{state}/track-boots"), text.to_owned())
+        })
     }
 
     /// Renders a template of `_lib/`.

@@ -19,6 +19,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, RoleName, ServiceName};
 
+use crate::desired::damage::are_all_records_damaged;
+use crate::desired::initialized_data::InitializedData;
 use crate::input::{PlanInput, SettingTransition};
 use crate::placement::Placement;
 
@@ -345,9 +347,18 @@ pub fn values_to_discover<'a>(
     catalog: &'a Catalog,
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Vec<(&'a ServiceName, &'a String, &'a SettingSpec)> {
+    let migrating = settings_in_migration(cluster, catalog, facts, &BTreeSet::new());
+    let mut services: Vec<_> = migrating.iter().map(|one| one.service).collect();
+    // Without any record, only a service that has had data knows its values.
+    if are_all_records_damaged(facts) {
+        let data = InitializedData::from_hosts(cluster, facts);
+        services = cluster.services.values().collect();
+        services.retain(|service| data.without_service(&service.name) != data);
+    }
+
     let mut all = Vec::new();
-    for migrating in settings_in_migration(cluster, catalog, facts, &BTreeSet::new()) {
-        let name = &migrating.service.name;
+    for service in services {
+        let name = &service.name;
         let folder = catalog.service_folder(name);
         let settings = folder.into_iter().flat_map(|f| &f.descriptor.settings);
         for (setting_name, setting) in settings {
@@ -358,7 +369,7 @@ pub fn values_to_discover<'a>(
                 .any(|record| record.fixed.contains_key(&key));
             if setting.discovered_by.is_some()
                 && !is_recorded
-                && setting.when.holds_with(&migrating.service.settings)
+                && setting.when.holds_with(&service.settings)
             {
                 all.push((name, setting_name, setting));
             }

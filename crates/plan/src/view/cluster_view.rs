@@ -3,6 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use minijinja::context;
+use minijinja::value::{Serde, Value};
+use tracing::debug;
+
 use sdtd_catalog::RoleSpec;
 use sdtd_inventory::Service;
 use sdtd_model::id::RoleName;
@@ -94,7 +98,21 @@ fn role_view(
         None
     };
 
+    let data = role_spec.data.as_ref();
+    let values = context! {
+        config => Value::from(Serde(&service.config)),
+        service => Value::from(Serde(&service.settings)),
+    };
+    let place = format!("{}/service.yaml (power_cut_loss)", service.name);
+    let power_cut_loss = context
+        .renderer
+        .render(&place, &role_spec.power_cut_loss, &values)
+        .inspect_err(|error| debug!(%error, "the loss in a power cut is unknown"))
+        .unwrap_or_else(|_| "its last writes".to_owned());
+
     RoleView {
+        power_cut_loss,
+        can_be_rebuilt: data.is_some_and(|data| !data.may_reinitialize.is_empty()),
         monitor,
         client_port,
         role: RoleRef {

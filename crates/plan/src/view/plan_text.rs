@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 
 use similar::{ChangeTag, TextDiff};
 
+use sdtd_facts::is_garbled;
 use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::mask_line;
@@ -236,6 +237,10 @@ fn is_below_state_folder(plan: &Plan, path: &str) -> bool {
 /// Appends the text of a step, with a diff of its file.
 fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
     match step {
+        Step::File {
+            before: Some(before),
+            ..
+        } if is_garbled(before) => _ = writeln!(out, "~ {step}: it is damaged"),
         // Of sdtd's own files only the record says something to people, and another has secrets.
         Step::File {
             path,
@@ -300,7 +305,9 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
         | Step::Certificate { .. } => {
             let _ = writeln!(out, "+ {step}");
         }
-        Step::Once { .. } | Step::Unit { .. } => _ = writeln!(out, "> {step}"),
+        Step::Once { .. } | Step::Unit { .. } | Step::SetAside { .. } => {
+            let _ = writeln!(out, "> {step}");
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracing::debug;
 
 use sdtd_facts::Facts;
+use sdtd_host::lock::ClusterLock;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::EventKind;
 use sdtd_model::id::{InstanceId, ServiceName};
@@ -82,6 +83,7 @@ impl ReplacedFiles {
 /// Returns `None` if no failed service asks for a rollback. What fails in it is added to `report`.
 pub(super) async fn roll_back_failed_services(
     session: &Session,
+    lock: &ClusterLock,
     replaced: &ReplacedFiles,
     report: &mut ExecutionReport,
 ) -> Option<AutomaticRollback> {
@@ -100,7 +102,9 @@ pub(super) async fn roll_back_failed_services(
     debug!(?services, "rolling back services whose change has failed");
 
     let result = match plan_rollback(session, &services, replaced).await {
-        Ok(Some((observed, plan))) => execute_rollback(session, &observed, plan, report).await,
+        Ok(Some((observed, plan))) => {
+            execute_rollback(session, lock, &observed, plan, report).await
+        }
         Ok(None) => RollbackResult::NotNeeded,
         Err(failure) => {
             report.general.extend(failure.problems);
@@ -151,6 +155,7 @@ async fn plan_rollback(
 
 async fn execute_rollback(
     session: &Session,
+    lock: &ClusterLock,
     observed: &Observed,
     mut plan: Plan,
     report: &mut ExecutionReport,
@@ -166,7 +171,7 @@ async fn execute_rollback(
     });
 
     let rollback = session
-        .execute_plan(&observed.cluster, plan.clone(), BTreeMap::new())
+        .execute_plan(lock, &observed.cluster, plan.clone(), BTreeMap::new())
         .await;
     if rollback.is_complete() {
         return RollbackResult::Done(plan);

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use sdtd_host::lock::ClusterLock;
 use sdtd_host::{HostError, RemoteHost};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -113,10 +114,12 @@ pub async fn maintain(
     }
 
     let locked = session.with_lock(&observed.cluster, async |lock| {
-        match maintain_hosts(session, task, policy).await {
+        match maintain_hosts(session, lock, task, policy).await {
             Ok(()) => MaintenanceOutcome::Done,
             Err(mut failure) => {
-                failure.problems.extend(lock.loss_reason());
+                let loss = lock.loss_reason();
+                let unreported = loss.filter(|loss| !failure.problems.contains(loss));
+                failure.problems.extend(unreported);
                 MaintenanceOutcome::Incomplete(failure)
             }
         }
@@ -126,6 +129,7 @@ pub async fn maintain(
 
 async fn maintain_hosts(
     session: &Session,
+    lock: &ClusterLock,
     task: &MaintenanceTask,
     policy: OutagePolicy,
 ) -> Result<(), CommandFailure> {
@@ -134,7 +138,7 @@ async fn maintain_hosts(
     let observed = observe_all(session).await?;
     let selection = InstanceSelection(task.hosts.iter().map(ToString::to_string).collect());
     let start = start_stop::plan_start(session.plan_input(&observed), &selection);
-    let started = session.execute_plan(&observed.cluster, start, Default::default());
+    let started = session.execute_plan(lock, &observed.cluster, start, Default::default());
     fail_if_incomplete(&started.await)?;
 
     // The first assessment left out the instances that were just started.
@@ -146,7 +150,7 @@ async fn maintain_hosts(
         let observed = observe_all(session).await?;
         let host = left.remove(find_next_host(session, &observed, &left).await);
         session.events.emit_phase(format!("maintain {host}"));
-        maintain_host(session, &host, task, &observed).await?;
+        maintain_host(session, lock, &host, task, &observed).await?;
     }
     Ok(())
 }
@@ -203,6 +207,7 @@ async fn find_next_host(session: &Session, observed: &Observed, left: &[HostName
 
 async fn maintain_host(
     session: &Session,
+    lock: &ClusterLock,
     host: &HostName,
     task: &MaintenanceTask,
     observed: &Observed,
@@ -212,7 +217,7 @@ async fn maintain_host(
     let start = maintenance::plan_start_host(input, host);
 
     let stopped = session
-        .execute_plan(&observed.cluster, stop, Default::default())
+        .execute_plan(lock, &observed.cluster, stop, Default::default())
         .await;
     let untouched = stopped.changed.values().sum::<usize>() == 0;
     if !stopped.is_complete() && untouched {
@@ -234,7 +239,7 @@ async fn maintain_host(
         return result;
     }
     let started = session
-        .execute_plan(&observed.cluster, start, Default::default())
+        .execute_plan(lock, &observed.cluster, start, Default::default())
         .await;
     result.and(fail_if_incomplete(&started))
 }

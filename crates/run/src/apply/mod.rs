@@ -186,14 +186,18 @@ async fn execute(session: &Session, prepared: PreparedPlan, lock: &ClusterLock) 
         VerificationMarker::in_folder(&session.config.state_folder).set();
     }
     let mut report = session
-        .execute_plan(&prepared.observed.cluster, prepared.plan, prepared.files)
+        .execute_plan(
+            lock,
+            &prepared.observed.cluster,
+            prepared.plan,
+            prepared.files,
+        )
         .await;
-    report.general.extend(lock.loss_reason());
 
     if !report.is_complete() {
         // Without the lock another run may be at work, which a rollback would undo.
         let rollback = if follow_up == FollowUp::VerifyAndPlan && lock.loss_reason().is_none() {
-            roll_back_failed_services(session, &replaced, &mut report).await
+            roll_back_failed_services(session, lock, &replaced, &mut report).await
         } else {
             None
         };

@@ -137,6 +137,15 @@ fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
     messages
 }
 
+/// Whether a line of a log has the level of an error, or else names an exception.
+#[must_use]
+pub fn is_error_line(line: &str) -> bool {
+    match find_severity(line) {
+        Some(severity) => severity == LogSeverity::Error,
+        None => names_exception(line),
+    }
+}
+
 fn find_severity(line: &str) -> Option<LogSeverity> {
     let end = line
         .char_indices()
@@ -144,7 +153,9 @@ fn find_severity(line: &str) -> Option<LogSeverity> {
         .map_or(line.len(), |(at, _)| at);
     let mut words_of_line = line[..end].split(|c: char| !c.is_ascii_alphanumeric());
     words_of_line.find_map(|word| match word {
-        "ERROR" | "FATAL" | "SEVERE" | "CRITICAL" | "ALERT" | "EMERG" => Some(LogSeverity::Error),
+        "ERROR" | "FATAL" | "PANIC" | "SEVERE" | "CRITICAL" | "ALERT" | "EMERG" => {
+            Some(LogSeverity::Error)
+        }
         "WARN" | "WARNING" => Some(LogSeverity::Warning),
         "INFO" | "DEBUG" | "TRACE" | "NOTICE" => Some(LogSeverity::Other),
         _ => None,

@@ -18,7 +18,7 @@ use sdtd_model::id::InstanceId;
 use sdtd_plan_model::{InstanceView, Step, UnitChange, Wave};
 
 use crate::exec::Executor;
-use crate::exec::log_excerpt::{compile_patterns, select_log_lines};
+use crate::verify::repair_advice;
 
 /// The first pause between two probes. It grows with the time that was waited, since services log
 /// each probe.
@@ -44,9 +44,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const BROKEN_AFTER: Duration = Duration::from_secs(20);
 /// systemd's state of a unit that has not run its command yet, or waits to be restarted.
 const STARTS: &str = "activating";
-/// How many log lines are shown with a failure, and from how many they are chosen.
+/// How many log lines are shown with a failure.
 const LOG_LINES: usize = 15;
-const READ_LINES: usize = 2000;
 /// How much of the log from before a wait is read: its service was started a moment earlier.
 const BEFORE_WAIT: Duration = Duration::from_secs(30);
 const REPAIR_FIRST: &str =
@@ -373,27 +372,23 @@ impl Executor {
         since: Option<Duration>,
     ) -> Problem {
         let mut problem = Problem::new(code, cause);
-        if let (Some(state_paths), Some(remote)) = (
-            self.state_paths.get(&member.id.host),
-            self.prober.connected_hosts.get(&member.id.host),
-        ) {
-            let log = remote
-                .read_log_tail(state_paths, member, READ_LINES, since)
+        if let Some(state_paths) = self.state_paths.get(&member.id.host) {
+            problem.log = self
+                .prober
+                .read_log_excerpt(state_paths, member, since, LOG_LINES)
                 .await;
-            let role = self.prober.view.role_view(&member.id);
-            let hidden_lines = role.map(|role| role.hidden_log_lines.as_slice());
-            problem.log = select_log_lines(
-                &log,
-                &compile_patterns(hidden_lines.unwrap_or_default()),
-                LOG_LINES,
-            );
         }
 
-        problem.with_help(format!(
+        let mut help = format!(
             "see its log with `sdtd logs --only {}`, correct the cause, and run the same command \
              again",
             member.id.host
-        ))
+        );
+        let advice = repair_advice(&self.prober.view, member, &problem.log);
+        if let Some(advice) = advice.filter(|_| code != ErrorCode::InstanceNotReady) {
+            help = format!("{help}; {advice}");
+        }
+        problem.with_help(help)
     }
 }
 

@@ -8,6 +8,7 @@ use tracing::debug;
 use sdtd_facts::{Facts, HostAccess, HostFacts};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
+use sdtd_plan::desired::damage::has_damaged_record;
 use sdtd_plan::operations::facts_requests::facts_requests;
 
 use crate::observed::Observed;
@@ -53,10 +54,12 @@ pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed
     }
 }
 
-/// Whether a machine's own record says that it is this host of this cluster.
+/// Whether a machine's own record says that it is this host of this cluster. A damaged record
+/// is in the cluster's folder at least.
 fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
     let record = facts.record.as_ref();
     record.is_some_and(|record| record.host == *name && record.cluster == cluster.name.as_str())
+        || has_damaged_record(facts)
 }
 
 fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {

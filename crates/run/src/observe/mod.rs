@@ -30,6 +30,7 @@ use sdtd_model::id::HostName;
 use sdtd_plan::host_releases::choose_versions;
 use sdtd_plan::operations::facts_requests::facts_requests;
 use sdtd_plan::packages::extra_files::removed_extra_files;
+use sdtd_plan::records::damaged_files::rebuild_damaged_records;
 use sdtd_plan::records::ownership::{derive_missing_ledgers, taken_host_refusals};
 use sdtd_plan::records::removed_services::removal_facts_requests;
 use sdtd_plan::transitions::host_replacement::add_recorded_replacements;
@@ -44,7 +45,9 @@ use facts::{collect_facts, merge_requests};
 
 /// Observes the hosts that answer, however few they are.
 pub async fn observe_reachable(session: &Session) -> Observed {
+    let catalog = &session.config.catalog;
     let mut observed = observe_listed_hosts(session).await;
+    rebuild_damaged_records(&observed.cluster, catalog, &mut observed.facts);
 
     renamed_hosts::follow_renamed_hosts(session, &mut observed).await;
     add_recorded_replacements(&mut observed.cluster, &observed.facts);
@@ -52,7 +55,8 @@ pub async fn observe_reachable(session: &Session) -> Observed {
     security::adopt_recorded_security(session, &mut observed);
     add_facts_of_transitions(session, &mut observed).await;
 
-    let catalog = &session.config.catalog;
+    // Again, for the facts that were collected since.
+    rebuild_damaged_records(&observed.cluster, catalog, &mut observed.facts);
     derive_missing_ledgers(&observed.cluster, catalog, &mut observed.facts);
     (session.config.hide_secrets)(secrets_to_mask(session.plan_input(&observed)));
 

@@ -105,6 +105,13 @@ pub(super) async fn check_may_reinitialize(
             continue;
         };
 
+        if is_healthy(planner, &prober, member).await {
+            let cause = format!("--reinitialize {id}: this instance is healthy, and has its data");
+            let help = "leave out `--reinitialize`; `sdtd status` shows all instances";
+            problems.push(Problem::new(ErrorCode::InvalidArgument, cause).with_help(help));
+            continue;
+        }
+
         let accepted = &planner.options.accepted_losses;
         let members = prober.view.instances_of_service(&id.service);
         let is_alone = members.filter(|one| one.id.role == id.role).count() == 1;
@@ -146,6 +153,12 @@ pub(super) async fn check_may_reinitialize(
     }
     CommandFailure::if_any(FailureKind::Refused, problems)?;
     Ok(warnings)
+}
+
+async fn is_healthy(planner: &RequestPlanner<'_>, prober: &Prober, member: &InstanceView) -> bool {
+    let facts = planner.observed.facts.get(&member.id.host);
+    facts.is_some_and(|facts| facts.is_unit_running(&member.unit))
+        && prober.probe_status(member).await.is_healthy
 }
 
 /// Returns a warning if the user has accepted that the only instance of a role starts empty, and

@@ -5,6 +5,7 @@
 //! only "not yet".
 
 mod cluster;
+mod crash;
 mod http;
 mod probe;
 mod quorum;
@@ -12,6 +13,7 @@ mod status;
 mod summary;
 
 pub use cluster::verify_cluster;
+pub use crash::repair_advice;
 pub use http::{HttpRequest, HttpResponse};
 pub use probe::Prober;
 pub use status::InstanceStatus;

@@ -3,6 +3,7 @@
 //! A fake does what `steps.sh` does, as far as a plan can see it; the conformance scenarios run the
 //! same on fake, local and real hosts.
 
+mod power_cut;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,14 +13,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use sdtd_facts::{
-    DirFact, FactsRequest, FileFact, HostFacts, UnitFact, parse_record, split_off_ledgers,
+    DirFact, FactsRequest, FileFact, HostFacts, UnitFact, is_garbled, read_state_files,
 };
 use sdtd_host::lock::{LEASE, LockOwner, LockRequest, LockResponse};
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::step_script::{HostStatePaths, sync_groups};
 use sdtd_host::{HookResult, HostError, InMemoryHost, PackageUpload, RemoteHost, StepResult};
 use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{CpuArchitecture, HostName};
 use sdtd_plan_model::{InstanceView, Step, UnitChange};
+
+use power_cut::GroupUndo;
+pub use power_cut::UnsyncedFiles;
 
 /// A test's callback that answers a request to a fake host's port; it returns `None` if nothing listens there.
 /// It gets the cluster's state, the host, the port and the text sent.
@@ -37,7 +41,8 @@ pub type StepFault =
 /// A test's callback for each start or restart of a unit, which changes the fake host's state as the service would.
 pub type UnitStarter = Arc<dyn Fn(&mut FakeHostState, &HostName, &str) + Send + Sync>;
 
-/// A fault injected into a step on a fake host: the step fails, or the connection breaks before or after it.
+/// A fault injected into a step on a fake host: the step fails, the connection breaks before or after it, or the host
+/// loses power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepFaultKind {
     /// The step reports a failure; nothing was changed.
@@ -46,6 +51,8 @@ pub enum StepFaultKind {
     LostBefore,
     /// The connection breaks after the step is done, before its result arrives.
     LostAfter,
+    /// The host loses power after the step is done, before its group is synced. It stays off.
+    PowerCut(UnsyncedFiles),
 }
 
 /// The state of all fake hosts of a test, the log of their steps, and callbacks for ports, hooks and faults.
@@ -72,6 +79,8 @@ pub struct FakeCluster {
 pub struct FakeHostState {
     /// Whether it is off.
     pub dead: bool,
+    /// Whether its service manager fails at every change of a unit.
+    pub has_broken_systemd: bool,
     /// Whether it never answers a request for the lock.
     pub hangs: bool,
     /// Its memory in megabytes.
@@ -212,26 +221,24 @@ impl InMemoryHost for FakeHost {
         let state = running_host(&cluster, &self.host)?;
         let is_requested =
             |path: &String| request.paths.contains(path) || request.shared_files.contains(path);
-        let record_path = format!("{}/record.json", request.state);
-        let mut files: BTreeMap<String, FileFact> = state
-            .files
-            .iter()
-            .filter(|(p, _)| is_requested(p))
-            .map(clone_pair)
-            .collect();
-        let record = state.files.get(&record_path);
-        files.extend(record.map(|file| (record_path, file.clone())));
-        let record = record.map(|file| parse_record(&file.text)).transpose()?;
         let clusters = request.state.rsplit_once('/').map_or("", |(all, _)| all);
-        let is_cluster_file = |path: &String| path.starts_with(clusters);
-        let mut cluster_files = state
+        let is_state_file = |path: &String| {
+            path.starts_with(clusters)
+                && (path.ends_with("/record.json") || path.ends_with("/ledger"))
+        };
+        let files = state
             .files
             .iter()
-            .filter(|(path, _)| is_cluster_file(path))
+            .filter(|(path, _)| is_requested(path) || is_state_file(path))
             .map(clone_pair)
             .collect();
-        let (ledger, neighbours) = split_off_ledgers(&mut cluster_files, &request.state);
-        Ok(HostFacts {
+        let is_damaged_key = |path: &&String| {
+            let text = state.files.get(*path).map(|file| file.text.trim_end());
+            text.is_some_and(|text| {
+                is_garbled(text) || !text.ends_with("-----END CERTIFICATE-----")
+            })
+        };
+        let mut facts = HostFacts {
             hostname: self.host.to_string(),
             machine_id: format!("{:0>32}", self.host),
             arch: state
@@ -294,11 +301,20 @@ impl InMemoryHost for FakeHost {
             looks_up: !state.lacks_getent,
             addresses: state.address.into_iter().collect(),
             swappiness: state.swappiness,
-            record,
-            ledger,
+            service_accounts: state.users.intersection(&request.users).cloned().collect(),
+            damaged_files: request
+                .keys
+                .iter()
+                .filter(is_damaged_key)
+                .cloned()
+                .collect(),
+            record: None,
+            ledger: None,
             is_ledger_derived: false,
-            neighbours,
-        })
+            neighbours: BTreeMap::new(),
+        };
+        read_state_files(&mut facts, &request.state)?;
+        Ok(facts)
     }
 
     /// Applies steps with the test's faults until one fails, which is no error; passes each result to `report`.
@@ -309,7 +325,11 @@ impl InMemoryHost for FakeHost {
         steps: &[Step],
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
-        for (offset, step) in steps.iter().enumerate() {
+        let groups = sync_groups(steps).into_iter();
+        let in_groups = groups.flat_map(|group| (0..group.len()).map(move |index| (group, index)));
+        let mut undo = GroupUndo::default();
+        for (offset, (group, index)) in in_groups.enumerate() {
+            let step = &group[index];
             let mut cluster = self.lock_cluster();
             running_host(&cluster, &self.host)?;
             let fault = cluster
@@ -336,6 +356,10 @@ impl InMemoryHost for FakeHost {
             let Some(state) = cluster.hosts.get_mut(&self.host) else {
                 return Err(cut_link_error());
             };
+            if index == 0 {
+                undo = GroupUndo::default();
+            }
+            undo.remember(state, state_paths, step);
             let answer = match refused {
                 Some(answer) => {
                     state.mark_begun(step);
@@ -347,6 +371,10 @@ impl InMemoryHost for FakeHost {
                 && matches!(to, UnitChange::Start | UnitChange::Restart)
             {
                 starter(state, &self.host, unit);
+            }
+            if let Some(StepFaultKind::PowerCut(files)) = fault {
+                state.cut_power(state_paths, group, undo, files);
+                return Err(cut_link_error());
             }
             drop(cluster);
             if fault == Some(StepFaultKind::LostAfter) {

@@ -1,6 +1,6 @@
 //! What steps do to a fake host.
 
-use sdtd_facts::{DirFact, FileFact, PathClaim};
+use sdtd_facts::{DirFact, FileFact, PathClaim, is_garbled};
 use sdtd_host::StepResult;
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_plan_model::marked_block::replace_marked_block;
@@ -50,7 +50,8 @@ impl FakeHostState {
                 ..
             } => {
                 let now = self.files.get(path).map(|f| &f.text);
-                if now != before.as_ref() && now != Some(after) {
+                let accepts_any = before.as_deref().is_some_and(is_garbled);
+                if !accepts_any && now != before.as_ref() && now != Some(after) {
                     return StepResult::Stale(vec![format!("{path} was changed")]);
                 }
                 let (text, mode, owner) = (after.clone(), mode.clone(), owner_or_root(owner));
@@ -122,6 +123,10 @@ impl FakeHostState {
                 let file = empty_file(owner_or_root(&None));
                 return changed_if(self.files.insert(marker.clone(), file).is_none());
             }
+            Step::Unit { .. } if self.has_broken_systemd => {
+                return StepResult::Failed(vec!["Failed to connect to bus".to_owned()]);
+            }
+            Step::SetAside { path } => return changed_if(self.set_aside(state_paths, path)),
             Step::Unit { unit, to, .. } => self.change_unit(state_paths, unit, *to),
             Step::RequireEmpty { path, .. } if self.is_empty(path) => return StepResult::Ok,
             Step::RequireEmpty { path, .. } => {
@@ -162,6 +167,38 @@ impl FakeHostState {
             Step::Remove { path, .. } => self.remove_path(state_paths, path),
             _ => false,
         }
+    }
+
+    /// Moves the files of a folder to the first free `PATH.damaged`; returns whether it had any.
+    fn set_aside(&mut self, state_paths: &HostStatePaths, path: &str) -> bool {
+        let Some(folder) = self
+            .dirs
+            .get(path)
+            .cloned()
+            .filter(|_| !self.is_empty(path))
+        else {
+            return false;
+        };
+        let mut aside = format!("{path}.damaged");
+        for count in 2.. {
+            if !self.dirs.contains_key(&aside) {
+                break;
+            }
+            aside = format!("{path}.damaged-{count}");
+        }
+        self.claim_path(state_paths, &aside, Some(PathClaim::Tree));
+
+        let below = format!("{path}/");
+        let moved: Vec<_> = self
+            .files
+            .extract_if(.., |file, _| file.starts_with(&below))
+            .collect();
+        for (file, fact) in moved {
+            self.files.insert(file.replacen(path, &aside, 1), fact);
+        }
+        self.dirs.retain(|other, _| !other.starts_with(&below));
+        self.dirs.insert(aside, folder);
+        true
     }
 
     /// Marks a one-time step as begun but not done, as a failure leaves it. Ignores other steps.

@@ -101,7 +101,12 @@ pub(crate) async fn run_groups_command(
     with_services(global, &inventory, "groups", async |run, observed| {
         let service = MessageService::find(run, observed)?;
         let collector = service.start_collector();
-        let snapshot = collector.first_snapshot().await;
+        let snapshot = match command {
+            GroupsCommand::List(_) | GroupsCommand::Describe(_) => {
+                collector.snapshot_of_groups().await
+            }
+            GroupsCommand::Reset(_) | GroupsCommand::Delete(_) => collector.first_snapshot().await,
+        };
         for missing in &snapshot.missing {
             print_note(&missing.to_string());
         }
@@ -141,6 +146,7 @@ impl GroupsContext<'_> {
             print_document(&json!({ "v": SCHEMA, "groups": groups, "missing": missing }))?;
         } else if is_complete || !groups.is_empty() {
             print_text(&cluster_tables::build_groups_table(groups).to_text())?;
+            groups.iter().try_for_each(print_beyond_end_notes)?;
         }
         if is_complete {
             Ok(())
@@ -168,6 +174,7 @@ impl GroupsContext<'_> {
             )?;
         } else {
             print_text(&cluster_tables::format_group_details(group))?;
+            print_beyond_end_notes(group)?;
         }
 
         if group
@@ -312,6 +319,14 @@ impl GroupsContext<'_> {
             print_text(text)
         }
     }
+}
+
+fn print_beyond_end_notes(group: &GroupSnapshot) -> Result<(), CommandFailure> {
+    let mut out = standard_output();
+    for note in cluster_tables::beyond_end_notes(group) {
+        out.write_note(&note).map_err(output_error)?;
+    }
+    Ok(())
 }
 
 fn print_document(document: &serde_json::Value) -> Result<(), CommandFailure> {

@@ -8,33 +8,38 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use sdtd_facts::{Facts, UnitFact};
+use sdtd_facts::UnitFact;
 use sdtd_host::HostError;
+use sdtd_host::step_script::HostStatePaths;
 use sdtd_inventory::Host;
 use sdtd_model::error::FailureKind;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version, join_first};
+use sdtd_monitor::alert_kind::AlertKind;
 use sdtd_monitor::alerts::Alert;
 use sdtd_monitor::examine_boards;
+use sdtd_plan::planner::damaged_file_notes;
 use sdtd_plan::records::removed_services::removed_service_notes;
 use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
 use sdtd_plan::transitions::relocation::pending_addresses_note;
 use sdtd_plan::transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
 use sdtd_plan::transitions::{migrations, versions};
 use sdtd_plan_model::InstanceView;
-use sdtd_run::fleet::ConnectResult;
+use sdtd_run::exec::log_excerpt::is_error_line;
+use sdtd_run::fleet::{ConnectResult, host_state_paths};
 use sdtd_run::observe::connectors::observe_connectors;
 use sdtd_run::observe::jobs::observe_jobs;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::observe::security::security_notes;
-use sdtd_run::verify::{InstanceStatus, Prober, client_address};
+use sdtd_run::verify::{InstanceStatus, Prober, client_address, repair_advice};
 use sdtd_run::{Observed, Session};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
+use crate::cli::context::live_cluster::MessageService;
 use crate::cli::context::run::{CommandRun, begin_unlogged_run};
 use crate::cli::context::service_handle::ServiceHandle;
 use crate::cli::context::unreachable::{
@@ -42,9 +47,10 @@ use crate::cli::context::unreachable::{
 };
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::output_error;
+use crate::report::cluster_tables::beyond_end_notes;
 use crate::report::connector_table::{ConnectorRow, connector_rows, write_connector_table};
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
-use crate::report::{format_duration, standard_output};
+use crate::report::{SecretMask, format_duration, remove_control_characters, standard_output};
 
 #[derive(Debug, Args)]
 pub struct StatusArgs {
@@ -60,6 +66,13 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long the brokers of an unhealthy cluster may take to list their topics.
 const TOPICS_WITHIN: Duration = Duration::from_secs(3);
+/// How long the brokers may take for two samples of their groups.
+const GROUPS_WITHIN: Duration = Duration::from_secs(10);
+/// The state of an instance that systemd has to start again and again.
+const CRASHING: &str = "crashing";
+/// How many lines of its log are shown for an instance that has failed, and how old they may be.
+const MAX_LOG_LINES: usize = 4;
+const MAX_LOG_AGE: Duration = Duration::from_secs(180);
 /// How many notes on partitions are shown; `sdtd topics list` has all topics.
 const MOST_BLOCKED_NOTES: usize = 10;
 
@@ -81,6 +94,9 @@ struct InstanceRow {
     leaving: bool,
     #[serde(skip)]
     has_answering_host: bool,
+    /// Why it keeps crashing or is not healthy, and what repairs it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<Problem>,
 }
 
 /// The JSON output of `sdtd status`: overall health, instances, jobs, unreachable hosts, and notes.
@@ -94,9 +110,15 @@ struct StatusDocument<'a> {
     /// Notes on partitions that take no writes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     blocked: Vec<Problem>,
-    /// Notes on power, heat, disks and clocks of hosts.
+    /// Notes on power cuts, and on power, heat, disks and clocks of hosts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     boards: Vec<Problem>,
+    /// Notes on damaged files of sdtd.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    damaged: Vec<Problem>,
+    /// Notes on consumer groups that a power cut has left beyond the end of a partition.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    groups: Vec<Problem>,
     instances: &'a [InstanceRow],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<JobRow>,
@@ -129,7 +151,8 @@ struct StatusDocument<'a> {
 ///
 /// # Errors
 /// `Unreachable` if half of the hosts are, or one refuses sdtd. Else `Unverified` if a host is off,
-/// an instance, a job or a connector is unhealthy, or a restore is unfinished.
+/// an instance, a job or a connector is unhealthy, a file of sdtd is damaged, or a restore is
+/// unfinished.
 pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -> CommandResult {
     let mut brief = global.without_stragglers();
     if args.watch {
@@ -176,7 +199,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     let (boards, mut security, rows, engines, connectors) = tokio::join!(
         examine_boards(&prober.connected_hosts, &prober.view),
         security_notes(&run.session, &observed, &prober),
-        instance_rows(&prober, &observed.facts, failed),
+        instance_rows(&prober, &observed),
         observe_jobs(&run.session, &observed),
         observe_connectors(&run.session, &observed)
     );
@@ -201,7 +224,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     );
     let removed = removed_service_notes(input);
 
+    let damaged = damaged_file_notes(input);
+    let groups = find_groups_beyond_end(run, &observed, &boards).await;
+
     let healthy = restores.is_empty()
+        && damaged.is_empty()
         && rows.iter().all(|row| row.healthy || row.leaving)
         && jobs.iter().all(|job| job.healthy)
         && connectors.iter().all(|connector| connector.healthy);
@@ -214,8 +241,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         &rows,
         &jobs,
         &connectors,
-        restores.len(),
-        blocked.count,
+        FaultCounts {
+            unfinished_restores: restores.len(),
+            blocked_partitions: blocked.count,
+            hosts_with_damaged_files: damaged.len(),
+        },
         &boards,
     );
     let boards: Vec<Problem> = boards.iter().map(board_note).collect();
@@ -230,6 +260,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             summary: sentence,
             blocked: blocked.notes,
             boards,
+            damaged,
+            groups,
             instances: &rows,
             jobs,
             connectors,
@@ -264,8 +296,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         }
 
         let notes = [
+            damaged,
+            rows.iter().filter_map(|row| row.problem.clone()).collect(),
             blocked.notes,
             boards,
+            groups,
             leaving,
             removed,
             unfinished,
@@ -333,8 +368,45 @@ async fn find_blocked_partitions(run: &CommandRun, observed: &Observed) -> Block
     blocked
 }
 
+/// Names the consumer groups that are beyond the end of a partition. Only after a power cut, since
+/// it takes a sample of all brokers.
+async fn find_groups_beyond_end(
+    run: &CommandRun,
+    observed: &Observed,
+    boards: &[Alert],
+) -> Vec<Problem> {
+    if !boards.iter().any(|alert| alert.kind == AlertKind::PowerCut) {
+        return Vec::new();
+    }
+    let Ok(service) = MessageService::find(run, observed) else {
+        return Vec::new();
+    };
+
+    let collector = service.start_collector();
+    let limit = GROUPS_WITHIN * run.session.config.patience;
+    let snapshot = tokio::time::timeout(limit, collector.snapshot_of_groups())
+        .await
+        .inspect_err(|_| debug!("the groups are not known"))
+        .unwrap_or_default();
+    snapshot.groups.iter().flat_map(beyond_end_notes).collect()
+}
+
 fn board_note(alert: &Alert) -> Problem {
-    Problem::new(ErrorCode::BoardUnhealthy, alert.sentence()).with_help(alert.help())
+    let problem = if alert.kind == AlertKind::PowerCut {
+        let cause = format!("{}: {}", alert.sentence(), alert.cause);
+        Problem::new(ErrorCode::PowerCut, cause)
+    } else {
+        Problem::new(ErrorCode::BoardUnhealthy, alert.sentence())
+    };
+    problem.with_help(alert.help())
+}
+
+/// The faults that the summary only counts.
+#[derive(Clone, Copy)]
+struct FaultCounts {
+    unfinished_restores: usize,
+    blocked_partitions: usize,
+    hosts_with_damaged_files: usize,
 }
 
 /// Says what matters most: causes first, and then what they mean for clients.
@@ -343,8 +415,7 @@ fn summarize(
     rows: &[InstanceRow],
     jobs: &[JobRow],
     connectors: &[ConnectorRow],
-    unfinished_restores: usize,
-    blocked_partitions: usize,
+    counts: FaultCounts,
     boards: &[Alert],
 ) -> String {
     let cluster = &observed.cluster.name;
@@ -362,7 +433,9 @@ fn summarize(
     let unhealthy = rows
         .iter()
         .filter(|row| !row.healthy && !row.leaving && row.has_answering_host);
-    let (stopped, ailing): (Vec<_>, Vec<_>) = unhealthy.partition(|row| row.state != "active");
+    let (crashing, others): (Vec<_>, Vec<_>) = unhealthy.partition(|row| row.state == CRASHING);
+    let (stopped, ailing): (Vec<_>, Vec<_>) =
+        others.into_iter().partition(|row| row.state != "active");
     let ids_of = |rows: Vec<&InstanceRow>| Vec::from_iter(rows.iter().map(|r| r.instance.clone()));
     let failed_jobs = jobs.iter().filter(|job| !job.healthy).count();
     let idle_connectors = connectors.iter().filter(|one| !one.healthy).count();
@@ -370,6 +443,7 @@ fn summarize(
     let mut faults = Vec::new();
     faults.extend(clause(names_of(silent), "does not answer", "do not answer"));
     faults.extend(clause(names_of(refusing), "refuses sdtd", "refuse sdtd"));
+    faults.extend(clause(ids_of(crashing), "keeps crashing", "keep crashing"));
     faults.extend(clause(ids_of(stopped), "is down", "are down"));
     faults.extend(clause(ids_of(ailing), "is not healthy", "are not healthy"));
     for (count, noun, one, many) in [
@@ -381,13 +455,19 @@ fn summarize(
         ),
         (failed_jobs, "job", "is not healthy", "are not healthy"),
         (
-            unfinished_restores,
+            counts.hosts_with_damaged_files,
+            "host",
+            "has damaged files",
+            "have damaged files",
+        ),
+        (
+            counts.unfinished_restores,
             "restore",
             "is unfinished",
             "are unfinished",
         ),
         (
-            blocked_partitions,
+            counts.blocked_partitions,
             "partition",
             "takes no writes",
             "take no writes",
@@ -438,11 +518,9 @@ fn table_cells(row: &InstanceRow) -> Vec<String> {
 }
 
 /// Probes all instances at the same time, and returns their rows. Those that are leaving come last.
-async fn instance_rows(
-    prober: &Prober,
-    facts: &Facts,
-    failed: &[(HostName, HostError)],
-) -> Vec<InstanceRow> {
+async fn instance_rows(prober: &Prober, observed: &Observed) -> Vec<InstanceRow> {
+    let (facts, failed) = (&observed.facts, &observed.missing);
+    let state_paths = &host_state_paths(&observed.cluster);
     let staying = prober.view.members.iter().map(|member| (member, false));
     let leaving = prober.view.leaving.iter().map(|member| (member, true));
 
@@ -454,12 +532,58 @@ async fn instance_rows(
             .map(|facts| facts.units.get(&member.unit).cloned())
             .ok_or(error.map_or("unreachable", |(_, error)| error.state_name()));
         rows.push(async move {
-            let row = instance_row(prober, member, unit).await;
-
+            let mut row = instance_row(prober, member, unit).await;
+            if let Some(state_paths) = state_paths.get(&member.id.host) {
+                explain_failure(prober, state_paths, member, &mut row).await;
+            }
             InstanceRow { leaving, ..row }
         });
     }
     join_all(rows).await
+}
+
+/// Adds the lines of its log and the way on to the row of an instance that keeps crashing, or
+/// that is unhealthy and has logged errors.
+async fn explain_failure(
+    prober: &Prober,
+    state_paths: &HostStatePaths,
+    member: &InstanceView,
+    row: &mut InstanceRow,
+) {
+    if row.healthy || !row.has_answering_host || row.state == "absent" {
+        return;
+    }
+    let is_crashing = row.state == CRASHING;
+    // The errors of an earlier process say nothing of one that is just starting.
+    let uptime = row.uptime_s.filter(|_| !is_crashing);
+    let max_age = uptime.map_or(MAX_LOG_AGE, |s| MAX_LOG_AGE.min(Duration::from_secs(s)));
+    let mut log = prober
+        .read_log_excerpt(state_paths, member, Some(max_age), MAX_LOG_LINES)
+        .await;
+    // A supervisor such as Patroni stays up while its server crashes, and a local host has nothing
+    // that starts a process again. There only the log tells a crash from a stop.
+    if !is_crashing && !log.first().is_some_and(|line| is_error_line(line)) {
+        return;
+    }
+    for line in &mut log {
+        *line = SecretMask::default().mask_text(&remove_control_characters(line));
+    }
+
+    let (code, what) = if is_crashing {
+        row.health = format!(
+            "started again {}",
+            count_noun(row.restarts as usize, "time")
+        );
+        (ErrorCode::InstanceDied, "keeps crashing")
+    } else {
+        (ErrorCode::InstanceNotReady, "has logged errors")
+    };
+    let mut help = format!("`sdtd logs --only {}` shows more", member.id);
+    if let Some(advice) = repair_advice(&prober.view, member, &log) {
+        help = format!("{help}; {advice}");
+    }
+    let problem = Problem::new(code, format!("{} {what}", member.id));
+    row.problem = Some(problem.with_log(log).with_help(help));
 }
 
 /// Probes an instance if its unit is active. `known` is the host's state if that can't be asked,
@@ -479,9 +603,16 @@ async fn instance_row(
         true => prober.probe_status(member).await,
         false => InstanceStatus::unavailable(&state),
     };
+    // A single restart is usual after a power cut: a broker's old session is still in the way.
+    let is_crashing = !asked.is_healthy && unit.restarts > 1 && unit.is_crash_looping();
     InstanceRow {
         instance: member.id.to_string(),
-        state,
+        state: if is_crashing {
+            CRASHING.to_owned()
+        } else {
+            state
+        },
+        problem: None,
         role: asked.role,
         version: asked.version.unwrap_or_else(|| member.version.clone()),
         uptime_s: unit.uptime_s,

@@ -7,6 +7,7 @@ use sdtd_backup::{
     BackupFolder, BackupLocation, PreparedRestore, RestoreOptions, RestoreReport, StoreClients,
     StoreState, describe_counts,
 };
+use sdtd_host::lock::ClusterLock;
 use sdtd_model::StopSignal;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::{EventKind, RunSummary};
@@ -68,7 +69,7 @@ pub(crate) async fn run_restore_command(global: &GlobalArgs, args: &RestoreArgs)
     };
 
     let locked = run.with_lock(&observed, async |lock| {
-        let restored = Box::pin(apply_restore(args, &run, confirmed)).await;
+        let restored = Box::pin(apply_restore(args, &run, lock, confirmed)).await;
         if let Some(problem) = lock.loss_reason() {
             run.events.emit_warning(problem);
         }
@@ -176,6 +177,7 @@ fn describe_restore(
 async fn apply_restore(
     args: &RestoreArgs,
     run: &CommandRun,
+    lock: &ClusterLock,
     confirmed: ConfirmedRestore,
 ) -> (Result<(), CommandFailure>, RunSummary) {
     let ConfirmedRestore {
@@ -190,7 +192,7 @@ async fn apply_restore(
         folder_for_saved_data: &run.state_folder().join("replaced"),
         unfinished,
     };
-    let report = restore.restore(&clients, options).await;
+    let report = restore.restore(lock, &clients, options).await;
 
     let mut summary = RunSummary::default();
     let starts_clients = if report.result.is_ok() {
@@ -228,7 +230,7 @@ async fn apply_restore(
     if session.stop.is_requested() {
         session.stop = StopSignal::default();
     }
-    if let Err(failure) = clients.start(&session).await {
+    if let Err(failure) = clients.start(&session, lock).await {
         summary.headline += "; not all clients have started";
         summary.next.push("sdtd status".to_owned());
         match &mut result {

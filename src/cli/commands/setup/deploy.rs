@@ -32,8 +32,8 @@ pub struct DeployArgs {
     /// Apply a plan that was saved with `plan --out`, exactly as it is.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// Start an instance with empty data because its data are lost (may be repeated). Refused if the service can
-    /// tell that the other instances lack some of them.
+    /// Start an instance empty, because its data are lost or damaged (may be repeated). Damaged data are moved aside.
+    /// Refused if the service can tell that the other instances lack some of them.
     #[arg(long, value_name = "INSTANCE")]
     reinitialize: Vec<InstanceId>,
     #[command(flatten)]

@@ -43,7 +43,7 @@ pub struct PlanArgs {
     /// Save the plan to a file for `deploy --plan FILE`.
     #[arg(long, value_name = "FILE", conflicts_with = "offline")]
     out: Option<PathBuf>,
-    /// Start an instance with empty data because its data are lost (may be repeated).
+    /// Start an instance empty, because its data are lost or damaged (may be repeated).
     #[arg(long, value_name = "INSTANCE", conflicts_with = "offline")]
     reinitialize: Vec<InstanceId>,
     #[command(flatten)]

@@ -68,7 +68,7 @@ begin() {
   if [ -n "$file" ] && [ -n "$line" ]; then
     # Noted before it is done: what is left of a host that falls here is found.
     given=$file
-    printf '%s\n' "$file" "$incoming" >"$mark" || return 1
+    printf '%s\n' "$file" "$incoming" >"$mark" && sync -f "$mark" || return 1
     (name_parts) || return 1
     # The host's own time and not the world's: older servers do not know the other form.
     until=$(date -d "@$(($(date +%s) + lasts))" +%Y%m%d%H%M%S) || return 1

@@ -38,8 +38,8 @@ ssh=$! here=$!
 } <"pipe-$sum" &
 writer=$! here="$here $!"
 # What it writes is told by the kernel: to start something each second on fifty hosts is work too. The pauses hold nothing
-# that the end of this one waits for.
-while sleep 1 >/dev/null 2>&1; do
+# that the end of this one waits for. The loop also ends by itself: dash drops a signal that arrives just after the fork.
+while sleep 1 >/dev/null 2>&1 && [ -d "/proc/$writer" ]; do
   { read -r _ now <"/proc/$writer/fdinfo/1"; } 2>/dev/null && [ "$now" -gt "$at" ] && echo "@at $now"
 done &
 here="$here $!"

@@ -1,0 +1,148 @@
+//! Recognizes a power cut that hit several hosts at once, and says which writes it may have cost.
+//!
+//! Units note at their start that their last stop never happened (`templates/_lib/track-boots.sh`).
+//! A cut of a minority is not reported: replicas on the other hosts have all acknowledged writes.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use sdtd_model::id::HostName;
+use sdtd_model::text_for_people::join_first;
+use sdtd_plan_model::ClusterView;
+
+use crate::board::HostOutage;
+
+/// The seconds by which the clocks of hosts may differ.
+const MAX_CLOCK_SKEW_S: u64 = 2;
+/// How many hosts a report names before it only counts them.
+const MAX_NAMED_HOSTS: usize = 5;
+
+/// A power cut of several hosts at once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PowerCut {
+    /// The names of the hosts, for people.
+    pub hosts: String,
+    /// The last write that has survived, in seconds since 1970.
+    pub last_write: u64,
+    /// Its times and what it may have cost, for people.
+    pub description: String,
+}
+
+/// Returns the power cut in which most hosts, or most instances of a role that can lose writes,
+/// were without power at the same time.
+pub(crate) fn find_power_cut(
+    view: &ClusterView,
+    outages: &[(&HostName, HostOutage)],
+) -> Option<PowerCut> {
+    // Intervals that overlap all include the beginning of one of them.
+    let at = |time: u64| {
+        let includes = move |one: &HostOutage| {
+            (one.last_write..=one.back_at + MAX_CLOCK_SKEW_S).contains(&time)
+        };
+        outages.iter().filter(move |(_, one)| includes(one))
+    };
+    let beginnings = outages.iter().map(|(_, outage)| outage.last_write);
+    let time = beginnings.max_by_key(|time| (at(*time).count(), *time))?;
+    let hosts: BTreeSet<&HostName> = at(time).map(|(host, _)| *host).collect();
+    let outage = at(time).map(|(_, one)| *one).reduce(HostOutage::merge)?;
+
+    let mut losses = Vec::new();
+    for role in &view.roles {
+        let members: Vec<_> = view.members_of_role(&role.role).collect();
+        let affected = members.iter().filter(|one| hosts.contains(&one.id.host));
+        let loss = format!(
+            "{} may have lost {}",
+            role.role.service, role.power_cut_loss
+        );
+        if !role.power_cut_loss.is_empty() && affected.count() * 2 > members.len() {
+            losses.push(loss);
+        }
+    }
+
+    let all_hosts: BTreeSet<&HostName> = view.members.iter().map(|one| &one.id.host).collect();
+    if losses.is_empty() {
+        if hosts.len() * 2 <= all_hosts.len() {
+            return None;
+        }
+        losses.push("with these settings, no service has lost writes that it had confirmed".into());
+    }
+
+    let names = join_first(hosts.iter().map(ToString::to_string), MAX_NAMED_HOSTS, ", ");
+    Some(PowerCut {
+        description: format!(
+            "the last write was at {}, and power was back at {}; {}",
+            format_time(outage.last_write),
+            format_time(outage.back_at),
+            losses.join("; ")
+        ),
+        last_write: outage.last_write,
+        hosts: names,
+    })
+}
+
+fn format_time(seconds: u64) -> String {
+    let time = Timestamp::from_second(seconds.cast_signed()).unwrap_or_default();
+    let local = time.to_zoned_datetime(TimeZone::system());
+    local.strftime("%F %T").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Five hosts with a quorum member each. The first three have brokers too.
+    fn view(loss: &str) -> ClusterView {
+        let member = |id: String| {
+            json!({ "id": id, "address": "", "local_address": "", "ports": {}, "version": "",
+                "unit": "", "log": "", "hooks": "", "env": {} })
+        };
+        let role = |service: &str, loss: &str| {
+            json!({ "role": { "service": service, "role": "node" }, "status": {}, "verify": [],
+                "ready": [], "ready_within": 1, "stop_within": 1, "power_cut_loss": loss })
+        };
+        let ids = (1..=5).map(|n| format!("ring.node@h{n}"));
+        let ids = ids.chain((1..=3).map(|n| format!("log.node@h{n}")));
+        let members: Vec<_> = ids.map(member).collect();
+        serde_json::from_value(json!({ "cluster": "c", "members": members, "roots": {},
+            "roles": [role("ring", ""), role("log", loss)], "verify": [] }))
+        .unwrap()
+    }
+
+    fn find(loss: &str, outages: &[(&str, u64, u64)]) -> Option<PowerCut> {
+        let names: Vec<HostName> = outages.iter().map(|one| one.0.parse().unwrap()).collect();
+        let times = outages.iter().map(|&(_, last_write, back_at)| HostOutage {
+            last_write,
+            back_at,
+        });
+        find_power_cut(&view(loss), &names.iter().zip(times).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn cuts_one_after_another_are_not_reported() {
+        let outages = [("h1", 100, 150), ("h2", 200, 250), ("h3", 300, 350)];
+        assert_eq!(find("the last seconds", &outages), None);
+    }
+
+    #[test]
+    fn a_cut_of_most_instances_names_the_hosts_and_the_loss() {
+        let outages = [("h1", 100, 150), ("h2", 103, 160), ("h5", 10, 20)];
+        let cut = find("the last seconds", &outages).unwrap();
+        assert_eq!((cut.hosts.as_str(), cut.last_write), ("h1, h2", 103));
+        assert!(
+            cut.description
+                .ends_with("log may have lost the last seconds")
+        );
+        assert_eq!(find("", &outages), None, "nothing can be lost");
+    }
+
+    #[test]
+    fn a_cut_of_most_hosts_is_reported_even_without_loss() {
+        let outages = [("h3", 100, 150), ("h4", 90, 160), ("h5", 101, 140)];
+        let cut = find("the last seconds", &outages).unwrap();
+        assert!(!cut.description.contains("may have lost"), "{cut:?}");
+    }
+}

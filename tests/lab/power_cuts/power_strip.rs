@@ -1,0 +1,376 @@
+//! All hosts lose power at once, while clients on this machine write to them.
+
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::process::Stdio;
+use std::time::Duration;
+
+use sdtd_model::format::shell::quote;
+
+use crate::lab::connect::{no_code, psql_command, wait_for_answer};
+use crate::lab::hadoop::{hbase, hdfs};
+use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
+use crate::support::dashboard::{DashboardProcess, wait_for};
+use crate::support::harness::report_progress;
+use crate::support::lab::cql::RowWriter;
+use crate::support::lab::{Lab, address, ssh_config};
+use crate::support::random::seeded_rng;
+
+use super::damage::rebuild;
+use super::{
+    BOARDS, KRAFT, TOPIC, ZOOKEEPER, boot_and_check_canaries, deploy, wait_until_healthy,
+    write_canaries,
+};
+
+/// The pause between two writes of a client.
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
+/// The setting of `docs/concepts/data-loss.md`.
+const DURABLE: &str = "brokers: 3, config: { log.flush.interval.messages: 1 }";
+/// Upstream's default, with which Linux decides when to write.
+const NEVER_FLUSHES: &str = "config: { log.flush.interval.ms: 3600000 }";
+
+/// Runs a client that takes a line for each write, and cuts the power under it after `duration`.
+/// Returns what the client has printed; the hosts are still off.
+fn cut_under_client(
+    lab: &mut Lab,
+    cli: &Cli,
+    (hosts, duration): (&[&str], Duration),
+    client: &str,
+    line_of: impl Fn(u64) -> String + Send + 'static,
+) -> String {
+    write_canaries(lab, hosts);
+    let mut command = cli.shell(&format!("exec {client} 2>&1"));
+    let mut running = RunningCommand::start(command.stdin(Stdio::piped()));
+    let mut input = running.take_stdin();
+    let feeder = std::thread::spawn(move || {
+        for n in 0.. {
+            if writeln!(input, "{}", line_of(n)).is_err() {
+                return;
+            }
+            std::thread::sleep(WRITE_INTERVAL);
+        }
+    });
+
+    std::thread::sleep(duration);
+    lab.run(&[&["unplug"], hosts].concat());
+    let printed = running.stdout_so_far();
+    running.kill();
+    feeder.join().unwrap();
+    printed
+}
+
+/// Cuts the power under kcat, and returns how many messages it had acknowledged, and how many of
+/// those are lost.
+fn cut_under_kcat(lab: &mut Lab, cli: &Cli, hosts: &[&str], duration: Duration) -> (usize, usize) {
+    let tag = format!("{:x}", fastrand::u32(..));
+    let kcat = format!("kcat -b {} -t {TOPIC}", address("pi1"));
+    let producer = format!("{kcat} -P -v -v -X acks=all -X linger.ms=0 -K :");
+    // kcat reads its input in blocks of 1 KiB.
+    let prefix = tag.clone();
+    let line_of = move |n| format!("{n}:{prefix} {n} {:>1024}", "");
+    let printed = cut_under_client(lab, cli, (hosts, duration), &producer, line_of);
+
+    // `% Message delivered to partition 0 (offset 12) on broker 1`
+    let reports = printed
+        .lines()
+        .filter(|line| line.contains("Message delivered"));
+    let acknowledged: BTreeSet<String> = reports
+        .map(|line| {
+            let mut numbers = line
+                .split([' ', ')'])
+                .filter(|word| word.parse::<u64>().is_ok());
+            format!(
+                "{} {} {tag}",
+                numbers.next().unwrap(),
+                numbers.next().unwrap()
+            )
+        })
+        .collect();
+    assert!(acknowledged.len() > 100, "{printed}");
+
+    boot_and_check_canaries(lab, hosts);
+    wait_until_healthy(cli);
+    let consumer = format!("{kcat} -C -e -q -f '%p %o %s\\n' | cut -d ' ' -f 1-3");
+    let stored = run_with_timeout(&mut cli.shell(&consumer), 120).assert_success();
+    let stored: BTreeSet<String> = stored.stdout.lines().map(str::to_owned).collect();
+    (acknowledged.len(), acknowledged.difference(&stored).count())
+}
+
+fn cut_ten_times(lab: &mut Lab, services: &str) {
+    let cli = deploy(lab, &BOARDS, &services.replace("brokers: 3", DURABLE));
+    let mut rng = seeded_rng();
+    for round in 1..=10 {
+        let duration = Duration::from_millis(rng.u64(3000..6000));
+        let (acknowledged, lost) = cut_under_kcat(lab, &cli, &BOARDS, duration);
+        report_progress(&format!(
+            "cut {round}: {lost} of {acknowledged} messages are lost"
+        ));
+        assert_eq!(lost, 0);
+    }
+
+    let status = wait_until_healthy(&cli);
+    assert!(
+        status.contains("The power was cut on pi1, pi2, pi3"),
+        "{status}"
+    );
+    assert!(!status.contains("may have lost"), "{status}");
+}
+
+pub fn no_message_is_lost_with_the_setting_and_zookeeper(lab: &mut Lab) {
+    cut_ten_times(lab, ZOOKEEPER);
+}
+
+pub fn no_message_is_lost_with_the_setting_and_kraft(lab: &mut Lab) {
+    cut_ten_times(lab, KRAFT);
+}
+
+pub fn the_default_loses_a_few_seconds_and_says_so(lab: &mut Lab) {
+    let cli = deploy(lab, &BOARDS, ZOOKEEPER);
+    // Neither one host alone nor an orderly stop is worth a note.
+    lab.run(&["unplug", "pi2"]);
+    lab.run(&["boot", "pi2"]);
+    assert!(wait_until_healthy(&cli).contains("all is well"));
+    cli.run(&["stop", "--yes"]).assert_success();
+    lab.run(&[&["unplug"], &BOARDS[..]].concat());
+    lab.run(&[&["boot"], &BOARDS[..]].concat());
+    assert!(wait_until_healthy(&cli).contains("all is well"));
+
+    let (acknowledged, lost) = cut_under_kcat(lab, &cli, &BOARDS, Duration::from_secs(20));
+    report_progress(&format!(
+        "{lost} of {acknowledged} messages of 20 s are lost"
+    ));
+    assert!(lost < acknowledged / 4);
+
+    let status = wait_until_healthy(&cli);
+    let loss = "kafka may have lost the messages of the last 3 seconds";
+    assert!(
+        status.contains(loss) && !status.contains("all is well"),
+        "{status}"
+    );
+    let dashboard = DashboardProcess::start(&mut cli.sdtd(&["dashboard"]), "127.0.0.1");
+    dashboard.wait_for_text("/", loss);
+}
+
+/// A single broker with ZooKeeper keeps its leader epoch through a restart, so nothing in Kafka's
+/// protocol tells of the truncation.
+pub fn readers_go_back_when_a_log_has_lost_its_end(lab: &mut Lab) {
+    let services =
+        format!("zookeeper: {{ servers: 1 }}\n  kafka: {{ brokers: 1, {NEVER_FLUSHES} }}");
+    let hosts = &BOARDS[..1];
+    let cli = deploy(lab, hosts, &services);
+    let shell = |script: &str| run_with_timeout(&mut cli.shell(script), 120).assert_success();
+    let produce = |range: &str| shell(&format!("seq {range} | sdtd produce {TOPIC} --partition 0"));
+    let consume = |group: &str| shell(&format!("sdtd consume {TOPIC} --group {group}"));
+
+    produce("1 100");
+    lab.on("pi1", "sync -f /var/lib/kafka");
+    let follow = ["consume", TOPIC, "--follow", "--from", "start"];
+    let mut follower = RunningCommand::start(&mut cli.sdtd(&follow));
+    produce("101 200");
+    consume("early");
+    consume("late");
+    let has_printed = |follower: &RunningCommand, n: u64| {
+        follower
+            .stdout_so_far()
+            .lines()
+            .any(|line| line == n.to_string())
+    };
+    wait_for("the follower has read all", 60, || {
+        has_printed(&follower, 200)
+            .then_some(())
+            .ok_or_else(String::new)
+    });
+
+    // The offsets survive, and the messages that they count do not.
+    lab.on(
+        "pi1",
+        "sync /var/lib/kafka/broker/__consumer_offsets-*/*.log",
+    );
+    let signal =
+        |name: &str, follower: &RunningCommand| shell(&format!("kill -{name} {}", follower.pid()));
+    signal("STOP", &follower);
+    lab.run(&["unplug", "pi1"]);
+    lab.run(&["boot", "pi1"]);
+    wait_until_healthy(&cli);
+
+    let remedy = format!("sdtd groups reset early --topic {TOPIC} --partition 0");
+    let status = wait_until_healthy(&cli);
+    assert!(
+        status.contains("group early is beyond the end") && status.contains(&remedy),
+        "{status}"
+    );
+    cli.run(&["groups", "describe", "early"])
+        .assert_contains(&["SDTD-GROUP-03"]);
+
+    produce("1001 1050");
+    assert!(
+        consume("early").stdout.contains("1001\n"),
+        "while the offset is beyond the end"
+    );
+    produce("1051 1300");
+    assert!(
+        consume("late").stdout.contains("1001\n"),
+        "after the log has grown again"
+    );
+
+    signal("CONT", &follower);
+    wait_for("the follower has read the new messages", 120, || {
+        assert!(!follower.has_exited());
+        has_printed(&follower, 1300)
+            .then_some(())
+            .ok_or_else(String::new)
+    });
+    let printed = follower.stdout_so_far();
+    let expected: String = (1..=200)
+        .chain(1001..=1300)
+        .map(|n| format!("{n}\n"))
+        .collect();
+    assert_eq!(printed, expected);
+    follower.kill();
+}
+
+/// Returns a command that runs a script as root on a host, with this machine's input and output.
+fn over_ssh(host: &str, script: &str) -> String {
+    let remote = format!("sudo -n sh -c {}", quote(script));
+    format!(
+        "ssh -F {} {host} {}",
+        ssh_config().display(),
+        quote(&remote)
+    )
+}
+
+/// Returns the highest number among the lines of a client's output, plus 1.
+fn count_acknowledged(printed: &str) -> u64 {
+    let numbers = printed.lines().filter_map(|line| line.parse::<u64>().ok());
+    let count = numbers.max().map_or(0, |highest| highest + 1);
+    assert!(count > 50, "{printed}");
+    count
+}
+
+pub fn postgresql_and_cassandra_lose_no_row(lab: &mut Lab) {
+    let services = "zookeeper: { servers: 3 }
+  postgresql: { servers: 3 }
+  cassandra:
+    servers: 3
+    config: { commitlog_sync: batch }
+    jvm: [-Dcassandra.ring_delay_ms=5000, -Dcassandra.skip_wait_for_gossip_to_settle=0]";
+    let cli = deploy(lab, &BOARDS, services);
+    let find_primary = |lab: &Lab| {
+        let is_primary =
+            |host: &&str| lab.on(host, &psql_command("select pg_is_in_recovery()")) == "f\n";
+        BOARDS.into_iter().find(is_primary).unwrap()
+    };
+    let primary = find_primary(lab);
+    lab.on(primary, &psql_command("create table numbers (n bigint)"));
+
+    let writer = RowWriter::start();
+    let psql = over_ssh(primary, &psql_command("\\i -"));
+    let insert = |n| format!("insert into numbers values ({n}) returning n;");
+    let printed = cut_under_client(lab, &cli, (&BOARDS, Duration::from_secs(10)), &psql, insert);
+    let rows = writer.stop();
+    boot_and_check_canaries(lab, &BOARDS);
+    wait_until_healthy(&cli);
+
+    let count = count_acknowledged(&printed);
+    report_progress(&format!("PostgreSQL has acknowledged {count} commits"));
+    let present = format!("select count(*) from numbers where n < {count}");
+    wait_for_answer(lab, find_primary(lab), &present, &count.to_string());
+    RowWriter::assert_stored(&rows, "all hosts lost power");
+
+    let standby = BOARDS
+        .into_iter()
+        .find(|host| *host != find_primary(lab))
+        .unwrap();
+    let control = "zero /var/lib/sdtd-postgresql/server/main/global/pg_control";
+    rebuild(
+        lab,
+        &cli,
+        &format!("postgresql.server@{standby}"),
+        control,
+        "",
+    );
+    wait_for_answer(lab, standby, &present, &count.to_string());
+    let statistics = "zero $(find /var/lib/cassandra/server/data/system -name '*.db' -size +0)";
+    rebuild(lab, &cli, "cassandra.server@pi2", statistics, "");
+    RowWriter::assert_stored(&rows, "a server was rebuilt");
+}
+
+pub fn hdfs_and_hbase_lose_no_write(lab: &mut Lab) {
+    let services = "zookeeper: { servers: 3 }
+  hdfs: { namenodes: 2, datanodes: 3 }
+  hbase: { masters: 1, regionservers: 3 }";
+    let cli = deploy(lab, &BOARDS, services);
+    hbase::run_client(lab, "pi1", "put 0 1");
+    let hdfs =
+        |script: &str| hdfs::as_user("hdfs", &format!("PATH=$PATH:/opt/hadoop/bin; {script}"));
+    let numbers = "seq 100000";
+
+    let client = over_ssh("pi1", &hbase::client_script("stream"));
+    lab.on(
+        "pi2",
+        &hdfs(&format!("{numbers} | hdfs dfs -put - /numbers")),
+    );
+    let duration = Duration::from_secs(15);
+    let printed = cut_under_client(lab, &cli, (&BOARDS, duration), &client, |n| n.to_string());
+    boot_and_check_canaries(lab, &BOARDS);
+    wait_until_healthy(&cli);
+
+    let count = count_acknowledged(&printed);
+    report_progress(&format!("HBase has acknowledged {count} rows"));
+    lab.on("pi1", "rm -rf /tmp/rows");
+    hbase::run_client(lab, "pi1", &format!("check 0 {count}"));
+    let stored = lab.on("pi2", &hdfs("hdfs dfs -cat /numbers | cksum"));
+    assert_eq!(stored, lab.on("pi2", &format!("{numbers} | cksum")));
+
+    let version = "zero /var/lib/hdfs/datanode/current/VERSION";
+    rebuild(lab, &cli, "hdfs.datanode@pi3", version, "");
+}
+
+/// The table keeps rows of messages that the topic has lost, and gets one for each new message.
+pub fn the_bikes_example_has_a_row_for_every_message(lab: &mut Lab) {
+    let cli = Cli::new();
+    let inventory = no_code::deploy_example(lab, &cli, "");
+    let text = std::fs::read_to_string(&inventory).unwrap();
+    let shell = |script: &str| run_with_timeout(&mut cli.shell(script), 120).assert_success();
+
+    for round in 0..3 {
+        if round == 2 {
+            // The worst case: the log grows past the group's offset before the sink reads again.
+            let changed = text.replace("brokers: 1", &format!("brokers: 1, {NEVER_FLUSHES}"));
+            cli.write_inventory(&changed);
+            cli.run(&["deploy", "--yes", "--accept-unavailable"])
+                .assert_success();
+            lab.on("pi1", "systemctl disable connect-worker && sync -f /etc");
+        }
+        write_canaries(lab, &["pi1"]);
+        std::thread::sleep(Duration::from_secs(15));
+        lab.on("pi1", "sync /var/lib/kafka/node/__consumer_offsets-*/*.log");
+        lab.run(&["unplug", "pi1"]);
+        boot_and_check_canaries(lab, &["pi1"]);
+        if round == 2 {
+            shell("until sdtd topics list; do sleep 1; done");
+            shell("seq 500 | sed 's/.*/{\"number\": &}/' | sdtd produce stations");
+            lab.on("pi1", "systemctl enable --now connect-worker");
+        }
+        wait_until_healthy(&cli);
+
+        let list = format!(
+            "kcat -b {} -t stations -C -e -q -f '(%o, %T),'",
+            address("pi1")
+        );
+        let messages = shell(&list).stdout;
+        let missing = format!(
+            "select count(*) from (values {}) as message (place, ms) where not exists (select from \
+             stations where kafka_offset = place and round(extract(epoch from time) * 1000) = ms)",
+            messages.trim_end_matches(',')
+        );
+        wait_for_answer(lab, "pi1", &missing, "0");
+        let reused = "select count(*) - count(distinct kafka_offset) from stations";
+        let reused = lab.on("pi1", &psql_command(reused));
+        let count = messages.matches('(').count();
+        report_progress(&format!(
+            "{count} messages have rows; {} offsets were reused",
+            reused.trim()
+        ));
+    }
+}

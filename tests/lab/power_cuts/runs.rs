@@ -1,0 +1,183 @@
+//! The power is cut while sdtd changes a cluster. The same command then ends well, and `destroy`
+//! leaves nothing. `SDTD_SEED` chooses other moments.
+
+use std::time::Duration;
+
+use crate::lab::custom_service::assert_nothing_left;
+use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
+use crate::support::harness::{is_exhaustive, report_progress};
+use crate::support::lab::Lab;
+use crate::support::random::seeded_rng;
+
+use super::{BOARDS, KRAFT, TOPIC, ZOOKEEPER, write_inventory};
+
+const HOSTS: [&str; 4] = ["pi1", "pi2", "pi3", "pi4"];
+/// The seconds that a run may take to notice that its hosts have rebooted.
+const RUN_TIMEOUT: u64 = 600;
+
+/// A cluster on fresh hosts, with what those had before.
+struct Trial<'a> {
+    lab: &'a mut Lab,
+    cli: Cli,
+    hosts: &'a [&'a str],
+    paths_before: Vec<Vec<String>>,
+}
+
+impl<'a> Trial<'a> {
+    fn begin(lab: &'a mut Lab, hosts: &'a [&'a str], services: &str) -> Self {
+        lab.reset_hosts();
+        let cli = Cli::new();
+        write_inventory(&cli, hosts, services);
+        let paths_before = hosts.iter().map(|host| lab.list_all_paths(host)).collect();
+        Self {
+            lab,
+            cli,
+            hosts,
+            paths_before,
+        }
+    }
+
+    /// Runs a command, cuts the power of `victims` once `is_due` holds or the command has ended,
+    /// and runs it again.
+    fn cut_when(
+        &mut self,
+        command: &[&str],
+        victims: &[&str],
+        mut is_due: impl FnMut(&Lab, &RunningCommand) -> bool,
+    ) {
+        let command = [command, &["--yes", "--verbose"]].concat();
+        let mut running = RunningCommand::start(&mut self.cli.sdtd(&command));
+        while !running.has_exited() && !is_due(self.lab, &running) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let (moment, printed) = (running.elapsed(), running.stdout_so_far());
+        self.lab.run(&[&["unplug"], victims].concat());
+        self.lab.run(&[&["boot"], victims].concat());
+        let first = running.wait(RUN_TIMEOUT);
+
+        let last_line = printed.lines().last().unwrap_or_default().trim();
+        report_progress(&format!(
+            "{}: {victims:?} cut at {moment:.1?}, after `{last_line}`; exit {:?} after {:.0?}",
+            command[0], first.code, first.took
+        ));
+        self.cli.run(&command).assert_success();
+    }
+
+    /// Cuts the power up to `max_ms` after the command's output has first had this text.
+    fn cut_at_random(
+        &mut self,
+        command: &[&str],
+        victims: &[&str],
+        (text, max_ms): (&str, u64),
+        rng: &mut fastrand::Rng,
+    ) {
+        let delay = Duration::from_millis(rng.u64(..max_ms));
+        let mut seen_at = None;
+        self.cut_when(command, victims, |_, running| {
+            if seen_at.is_none() && running.stdout_so_far().contains(text) {
+                seen_at = Some(running.elapsed());
+            }
+            seen_at.is_some_and(|at| running.elapsed() > at + delay)
+        });
+    }
+
+    fn assert_up_to_date(&self) {
+        self.cli.assert_up_to_date(&self.cli.path("inventory.yaml"));
+    }
+
+    fn destroy(self) {
+        self.assert_up_to_date();
+        self.cli.run(&["destroy", "--yes"]).assert_success();
+        for (host, before) in self.hosts.iter().zip(&self.paths_before) {
+            assert_nothing_left(host, before, &self.lab.list_all_paths(host));
+            self.lab.on(
+                host,
+                "! grep -E '^(kafka|zookeeper):' /etc/passwd /etc/group",
+            );
+        }
+    }
+}
+
+/// The first line of a run's changes, and the milliseconds that it takes from there on two cores.
+const FIRST_DEPLOY: (&str, u64) = ("prepare hosts", 15_000);
+const ROLL: (&str, u64) = ("restart kafka", 15_000);
+const SCALING: (&str, u64) = ("prepare hosts", 20_000);
+const RESTORE: (&str, u64) = ("intact", 6_000);
+
+pub fn a_first_deploy_continues_after_a_cut_of_all_hosts(lab: &mut Lab) {
+    let mut trial = Trial::begin(lab, &BOARDS, ZOOKEEPER);
+    trial.cut_at_random(&["deploy"], &BOARDS, FIRST_DEPLOY, &mut seeded_rng());
+
+    // The list of data folders is among the last files of a deploy.
+    trial.lab.run(&[&["unplug"], &BOARDS[..]].concat());
+    trial.lab.run(&[&["boot"], &BOARDS[..]].concat());
+    for host in BOARDS {
+        let held = trial.lab.on(host, "cat /var/lib/sdtd/lab/held");
+        assert_eq!(held.lines().count(), 6, "{host}: {held}");
+    }
+    trial.cli.run(&["deploy", "--yes"]).assert_success();
+    trial.destroy();
+}
+
+pub fn first_deploys_continue_after_cuts_at_random_moments(lab: &mut Lab) {
+    let mut rng = seeded_rng();
+    for round in 0..if is_exhaustive() { 16 } else { 4 } {
+        let services = [KRAFT, ZOOKEEPER][round / 2 % 2];
+        let victims = [&BOARDS[..], &BOARDS[1..2]][round % 2];
+        let mut trial = Trial::begin(lab, &BOARDS, services);
+        trial.cut_at_random(&["deploy"], victims, FIRST_DEPLOY, &mut rng);
+        trial.destroy();
+    }
+}
+
+pub fn a_roll_a_scaling_and_a_restore_continue_after_cuts(lab: &mut Lab) {
+    let mut rng = seeded_rng();
+    let mut trial = Trial::begin(lab, &HOSTS, ZOOKEEPER);
+    trial.cli.run(&["deploy", "--yes"]).assert_success();
+    let fill = format!("seq 200000 | sdtd produce {TOPIC} && sdtd backup --to backups --yes");
+    run_with_timeout(&mut trial.cli.shell(&fill), 300).assert_success();
+
+    for (requests, victims) in [(401, &HOSTS[..]), (402, &HOSTS[1..2])] {
+        let config = format!("brokers: 3, config: {{ queued.max.requests: {requests} }}");
+        write_inventory(
+            &trial.cli,
+            &HOSTS,
+            &ZOOKEEPER.replace("brokers: 3", &config),
+        );
+        trial.cut_at_random(&["deploy"], victims, ROLL, &mut rng);
+    }
+    for (brokers, victims) in [("4", &HOSTS[..]), ("3", &HOSTS[1..2])] {
+        trial.cut_at_random(&["scale", "--brokers", brokers], victims, SCALING, &mut rng);
+    }
+    for victims in [&HOSTS[..], &HOSTS[1..2]] {
+        let restore = ["restore", "--from", "backups", "--replace"];
+        trial.cut_at_random(&restore, victims, RESTORE, &mut rng);
+    }
+
+    // "Restored" means that the messages are on the disks.
+    trial.lab.run(&[&["unplug"], &HOSTS[..]].concat());
+    trial.lab.run(&[&["boot"], &HOSTS[..]].concat());
+    super::wait_until_healthy(&trial.cli);
+    let compare = format!("seq 200000 >lines; sdtd consume {TOPIC} | sort -n | cmp - lines");
+    run_with_timeout(&mut trial.cli.shell(&compare), 300).assert_success();
+    trial.destroy();
+}
+
+/// dpkg refuses all work after an interruption, and lists packages that it has not configured.
+pub fn an_installation_by_apt_continues_after_a_cut(lab: &mut Lab) {
+    let moments = [
+        "grep -qs 'Status: install ok unpacked' /var/lib/dpkg/updates/*",
+        "grep -qs 'Status: install ok half-configured' /var/lib/dpkg/updates/*",
+    ];
+    for moment in moments {
+        let mut trial = Trial::begin(lab, &BOARDS[..1], "postgresql: { servers: 1 }");
+        trial.cut_when(&["deploy"], &BOARDS[..1], |lab, _| {
+            lab.try_on("pi1", moment).code == Some(0)
+        });
+        trial.assert_up_to_date();
+        assert_eq!(trial.lab.on("pi1", "dpkg --audit"), "");
+        trial
+            .lab
+            .on("pi1", "! systemctl is-enabled --quiet postgresql");
+    }
+}
