@@ -22,7 +22,7 @@ import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timezone
 from pathlib import Path
 from urllib.parse import quote
@@ -107,17 +107,6 @@ def check_pages(args):
     for name, page in PAGES.items():
         retry(lambda: [page.fetch(host) for host in args.hosts], args.wait)
         print(f"{name:24} answers through {len(args.hosts)} hosts")
-    retry(lambda: check_panels(args.hosts[0]), args.wait)
-
-
-def check_panels(host):
-    """Fails if a panel of the dashboards has no data. Only the stand-in for Grafana reports that."""
-    if "stand-in" not in PAGES["Grafana"].fetch(host):
-        return
-    panels = json.loads(replace(PAGES["Grafana"], path="/stand-in.json", text="panels").fetch(host, timeout=60))["panels"]
-    if not panels or any(panel["error"] or not panel["rows"] for panel in panels):
-        raise CheckFailed(f"a panel of the dashboards has no data: {panels}")
-    print(f"all {len(panels)} panels of the dashboards have data")
 
 
 def check_freshness(args):
@@ -234,7 +223,9 @@ def main():
     parser.add_argument("--record", type=Path, help="the file to which `watch` adds acknowledged IDs, and from which `stores` reads them")
     parser.add_argument("--until", default=datetime.now(timezone.utc).isoformat(), help="the end of the 24 hours that count, such as 2027-01-31T12:00:00Z")
     parser.add_argument("--wait", type=int, default=900, help="seconds to wait for a page or a store")
+    parser.add_argument("--without", choices=["Grafana"], help="a service that you have taken out of the inventory")
     args = parser.parse_args()
+    PAGES.pop(args.without, None)
     sys.stdout.reconfigure(line_buffering=True)
     try:
         call_api(args.hosts, "/up")

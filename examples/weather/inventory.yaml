@@ -55,13 +55,20 @@ services:
         time: timestamp
         time_format: rfc3339
 
-  # The serving layer
-  grafana: { servers: [pi3, pi5], dashboards: ./grafana/dashboards, alerts: ./grafana/alerts, stand_in: true }
+  # The serving layer. The front end and `charts:` work without Grafana.
+  grafana: { servers: [pi3, pi5], dashboards: ./grafana/dashboards, alerts: ./grafana/alerts }
 
 topics:
   weather_data_v2: { partitions: 3 }  # observations, as they were collected
   weather_speed: { partitions: 3 }    # the same, with what the stream adds
   weather_history:                    # one observation for each city and day of the past
+
+# For `sdtd dashboard`.
+charts:
+  Temperature, °C: { topic: weather_speed, value: temperature, by: city }
+  Humidity, %: { topic: weather_speed, value: humidity, by: city }
+  Wind, km/h: { topic: weather_speed, value: wind_speed, by: city }
+  Pressure, hPa: { topic: weather_speed, value: pressure, by: city }
 
 apps:
   schema:

@@ -552,11 +552,19 @@ pub(super) fn check_jar_locks(check: &mut FolderCheck<'_>) {
     }
 }
 
-/// Warns of files that neither the descriptor nor another file mentions. Cases, packages, documents
-/// and hidden files need no mention.
+/// Warns of files that neither the descriptor nor another file mentions. Cases, packages, tests
+/// with their build, documents and hidden files need no mention.
 pub(super) fn report_unused_files(check: &mut FolderCheck<'_>) {
     let folder = check.folder;
-    let mut exempt = vec![DESCRIPTOR_FILE, TOPIC_KEYS_FILE, "cases/", "packages/", "."];
+    let mut exempt = vec![
+        DESCRIPTOR_FILE,
+        TOPIC_KEYS_FILE,
+        "cases/",
+        "packages/",
+        "tests/",
+        "pom.xml",
+        ".",
+    ];
     for source in folder
         .descriptor
         .package

@@ -70,8 +70,9 @@ roles:
     memory: { overhead: 260 }
     files:
       - &settings { template: files/settings.yaml.j2, path: "{{ paths.config }}/{{ instance.role }}.yaml", mode: "0600" }
-      - &control { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
-      - &host { template: files/sdtd_host.py.j2, path: "{{ paths.config }}/python/sdtd_host.py" }
+      - &control { template: programs/airflow_control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
+      - &host { template: files/host.json.j2, path: "{{ paths.config }}/host.json" }
+      - &hostname { template: programs/sdtd_host.py, path: "{{ paths.config }}/python/sdtd_host.py" }
     run:
       command: &run [/usr/bin/python3, "{{ paths.config }}/control.py", "{{ instance.role }}", run]
       always_restart: true
@@ -98,6 +99,7 @@ roles:
       - *settings
       - *control
       - *host
+      - *hostname
       - { template: files/dags-source.j2, path: "{{ paths.config }}/dags-source", on_change: reload }
     run:
       command: *run
@@ -119,7 +121,7 @@ roles:
     count: { same_hosts_as: scheduler }
     tls: {}
     memory: { overhead: 160 }
-    files: [*settings, *control, *host]
+    files: [*settings, *control, *host, *hostname]
     run: { command: *run, always_restart: true, ready_within: 900 }
     # It has no port, and the API servers tell only whether any processor works.
     ready: &processor_ready [{ exec: { hook: hooks/heartbeat.sh, within: 60 } }]

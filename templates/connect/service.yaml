@@ -83,11 +83,21 @@ roles:
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java.sh" }
       - { template: programs/ConnectWorker.java, path: "{{ paths.config }}/src/ConnectWorker.java" }
       - { template: programs/HostValues.java, path: "{{ paths.config }}/src/HostValues.java" }
-      - { template: programs/RestGuard.java.j2, path: "{{ paths.config }}/src/RestGuard.java" }
+      - { template: programs/SecretMask.java, path: "{{ paths.config }}/src/SecretMask.java" }
+      - { template: programs/RestGuard.java, path: "{{ paths.config }}/src/RestGuard.java" }
+      - { template: programs/JavaxRestGuard.java, path: "{{ paths.config ~ '/src/JavaxRestGuard.java' if services.kafka.version is startingwith('3.') else '' }}" }
+      - { template: programs/JakartaRestGuard.java, path: "{{ '' if services.kafka.version is startingwith('3.') else paths.config ~ '/src/JakartaRestGuard.java' }}" }
       - { template: programs/TaskNote.java, path: "{{ paths.config }}/src/TaskNote.java" }
       - { template: programs/HttpSource.java, path: "{{ paths.config }}/src/HttpSource.java" }
+      - { template: programs/ApiElements.java, path: "{{ paths.config }}/src/ApiElements.java" }
       - { template: programs/PostgresSink.java, path: "{{ paths.config }}/src/PostgresSink.java" }
+      - { template: programs/PartitionProgress.java, path: "{{ paths.config }}/src/PartitionProgress.java" }
       - { template: programs/ConnectorAgent.java, path: "{{ paths.config }}/src/ConnectorAgent.java", on_change: nothing }
+      # By these, Java's ServiceLoader finds the classes.
+      - { template: files/providers/config, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.common.config.provider.ConfigProvider" }
+      - { template: files/providers/rest.j2, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.connect.rest.ConnectRestExtension" }
+      - { template: files/providers/sink, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.connect.sink.SinkConnector" }
+      - { template: files/providers/source, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.connect.source.SourceConnector" }
     run:
       jvm_options_before: ConnectWorker
       command:

@@ -121,9 +121,9 @@ roles:
       - { template: programs/FlinkSqlJob.java, path: "{{ paths.config }}/tools/FlinkSqlJob.java", on_change: nothing }
       - { template: programs/get.pl, path: "{{ paths.config }}/tools/get.pl", on_change: nothing }
       - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
-      - { template: _lib/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
-      - { template: _lib/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
-      - { template: _lib/SqlScript.java, path: "{{ paths.config }}/tools/SqlScript.java", on_change: nothing }
+      - { template: _lib/programs/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
+      - { template: _lib/programs/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
+      - { template: _lib/programs/SqlScript.java, path: "{{ paths.config }}/tools/SqlScript.java", on_change: nothing }
       - { template: _lib/references.properties.j2, path: "{{ paths.config }}/tools/references.properties", on_change: nothing }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/tools/core-site.xml", on_change: nothing }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }

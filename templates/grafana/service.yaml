@@ -1,5 +1,5 @@
 title: Grafana
-description: charts and alerts in a browser; you provide its package
+description: charts and alerts in a browser
 needs:
   - { service: postgresql, when: { storage: postgresql } }
   - { service: haproxy, when: { shared: true, storage: postgresql }, or_if_present: true }
@@ -9,15 +9,18 @@ uses: [postgresql.host, postgresql.port]
 user: sdtd-grafana
 folder_name: sdtd-grafana
 versions:
-  "13": { upgrade_from: ["12"] }
-  "12": { no_upgrade_from: { "13": Grafana can't undo the changes that a later version made to its database } }
+  "13": { upgrade_from: ["12"], values: { release: "13.3.0" } }
+  "12":
+    no_upgrade_from: { "13": Grafana can't undo the changes that a later version made to its database }
+    values: { release: "12.4.14" }
 package:
   link: /opt/grafana
-  # Grafana itself is upstream's archive, which the inventory names as `package:`.
-  file_names: ["grafana-{{ version }}.*.linux-{{ arch.debian }}.tar.gz", "grafana_{{ version }}.*_linux_{{ arch.debian }}.tar.gz"]
+  checksums: packages/checksums.txt
+  file_names: ["grafana-{{ version }}.*.linux-{{ 'armv7' if arch.debian == 'armhf' else arch.debian }}.tar.gz", "grafana_{{ version }}.*_linux_{{ arch.debian }}.tar.gz"]
   sources:
-    # Without `package:`, hosts get only the libraries of the stand-in.
-    - distribution: { packages: [python3-psycopg2, python3-yaml], home: /usr/share/doc/python3-psycopg2 }
+    - archive:
+        url: "https://dl.grafana.com/oss/release/grafana-{{ release.release }}.linux-{{ 'armv7' if arch.debian == 'armhf' else arch.debian }}.tar.gz"
+        sums: "https://dl.grafana.com/oss/release/grafana-{{ release.release }}.linux-{{ 'armv7' if arch.debian == 'armhf' else arch.debian }}.tar.gz.sha256"
 config:
   # Of grafana.ini, with the section before the last dot: `auth.anonymous.enabled: true`.
   known_keys: config.txt
@@ -49,10 +52,6 @@ settings:
   shared: { type: boolean, help: whether there are several servers, default: false, true_if_several: servers }
   dashboards: { type: folder, help: "a folder with dashboards as JSON files; its subfolders become folders in Grafana" }
   alerts: { type: folder, help: "a folder with Grafana's provisioning files for alert rules, contact points and policies" }
-  stand_in:
-    type: boolean
-    help: whether a small program runs instead of Grafana, which checks the same files and runs the queries of the dashboards
-    default: false
   reader_password:
     type: secret
     help: the password with which the data source reads the database for applications
@@ -74,8 +73,8 @@ external_state:
   - { paths: ["{{ paths.data }}/database"], is_data: true, when: { storage: sqlite } }
 security:
   exposure:
-    http: "{{ 'see the titles of the panels' if service.stand_in else '' }}"
-    alerting: "{{ '' if service.stand_in else 'read and silence alerts' }}"
+    http: ""
+    alerting: read and silence alerts
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
@@ -100,7 +99,6 @@ roles:
       - { template: files/datasources.yaml.j2, path: "{{ paths.config }}/datasources/sdtd.yaml", mode: "0600" }
       - { template: files/dashboards.yaml.j2, path: "{{ paths.config }}/dashboards/sdtd.yaml" }
       - { template: files/start.sh.j2, path: "{{ paths.config }}/start.sh", mode: "0755" }
-      - { template: programs/stand_in.py, path: "{{ paths.config ~ '/stand_in.py' if service.stand_in else '' }}", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/start.sh"]
       env: { TMPDIR: "{{ paths.tmp }}" }
@@ -112,6 +110,4 @@ roles:
     status:
       version: { http: { port: http, path: /api/health, pattern: '"version": *"([^"]+)"' } }
       health: *healthy
-    verify:
-      - { http: { port: http, path: /api/health, pattern: '"database": *"ok"' } }
-      - { exec: { hook: hooks/check-data-sources.sh } }
+    verify: *healthy

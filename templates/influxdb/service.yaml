@@ -62,8 +62,9 @@ roles:
     files:
       - { template: files/influxdb.conf.j2, path: "{{ paths.config }}/influxdb.conf" }
       - { template: files/control.json.j2, path: "{{ paths.config }}/control.json", mode: "0600", on_change: reload }
-      - { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
-      - { template: programs/backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
+      - { template: programs/influxdb_control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
+      - { template: programs/influxdb_backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
+      - { template: _lib/programs/backup_report.py, path: "{{ paths.config }}/backup_report.py", on_change: nothing }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run, "{{ host.bind }}:{{ instance.ports.state }}"]
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", create-databases]

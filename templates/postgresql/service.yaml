@@ -230,9 +230,10 @@ roles:
       - { template: files/server.yaml.j2, path: "{{ paths.config }}/patroni/server.yaml", mode: "0600" }
       - { template: files/parameters.yaml.j2, path: "{{ paths.config }}/patroni/parameters.yaml", mode: "0600", on_change: reload }
       - { template: files/databases.json.j2, path: "{{ paths.config }}/patroni/databases.json", mode: "0600", on_change: reload }
-      - { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755", on_change: nothing }
+      - { template: programs/postgresql_control.py, path: "{{ paths.config }}/control.py", mode: "0755", on_change: nothing }
       - { template: programs/standalone.py, path: "{{ '' if services.zookeeper is defined else paths.config ~ '/standalone.py' }}", on_change: nothing }
-      - { template: programs/backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
+      - { template: programs/postgresql_backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
+      - { template: _lib/programs/backup_report.py, path: "{{ paths.config }}/backup_report.py", on_change: nothing }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run]
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", reload]

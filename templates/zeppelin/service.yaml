@@ -70,7 +70,7 @@ roles:
     ports: { http: 8080 }
     addresses: { web: { port: http, page: true } }
     # Each server has its notes in memory and writes them back whole: with two at work the last writer would win.
-    endpoints: { web: { port: http, balancer_port: 80, balance: single, check: { http: { port: http, path: /api/version } }, idle_timeout: 86400, same_origin: true } }
+    endpoints: { web: { port: http, balancer_port: 19090, balance: single, check: { http: { port: http, path: /api/version } }, idle_timeout: 86400, same_origin: true } }
     memory: { heap: { percent: 15, min: 256, max: 1024 }, overhead: 160 }
     data: { marker: interpreter.json, unshared: true }
     files:

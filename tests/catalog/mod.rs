@@ -9,6 +9,7 @@ mod formats;
 mod heaps;
 mod hooks;
 mod job_capacity;
+mod programs;
 mod releases;
 mod relock;
 mod safe_settings;

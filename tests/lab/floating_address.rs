@@ -66,7 +66,7 @@ fn find_hosts_with_address<'a>(lab: &Lab, hosts: &[&'a str]) -> Vec<&'a str> {
 /// Waits until only this host has the address, and the load balancer answers there.
 fn wait_for_address_on(lab: &Lab, host: &str, hosts: &[&str]) {
     let began = Instant::now();
-    let endpoint = format!("{ADDRESS}:80").parse().unwrap();
+    let endpoint = format!("{ADDRESS}:19090").parse().unwrap();
     loop {
         let has = find_hosts_with_address(lab, hosts);
         let answers = TcpStream::connect_timeout(&endpoint, Duration::from_secs(1)).is_ok();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::{send_request, wait_for};
 use crate::support::lab::inventory::Inventory;
-use crate::support::lab::{Lab, address};
+use crate::support::lab::{Lab, address, grafana};
 
 use super::connect::{psql_command, wait_for_answer};
 
@@ -14,6 +14,7 @@ const TOPICS: &str = "topics: { numbers: {}, copies: {} }\n";
 
 /// The usual stack of students.
 pub fn kafka_spark_and_postgresql_share_a_host_and_postgresql_grows(lab: &mut Lab) {
+    lab.reset_hosts();
     let cli = Cli::new();
     cli.write("copy.py", include_str!("jobs/copy.py"));
     let services = format!(
@@ -47,12 +48,15 @@ pub fn kafka_spark_and_postgresql_share_a_host_and_postgresql_grows(lab: &mut La
 }
 
 pub fn flink_and_grafana_need_no_other_service(lab: &mut Lab) {
+    lab.recreate_hosts_with_packages(grafana::PACKAGES);
     let cli = Cli::new();
+    grafana::write_archive(&cli);
     cli.write("copy.sql", include_str!("jobs/copy.sql"));
     let services = format!(
         "{KAFKA}  flink: {{ jobmanagers: [pi1], taskmanagers: [pi1] }}\n  \
-         grafana: {{ servers: [pi1], stand_in: true }}\n{TOPICS}\
-         jobs:\n  copy: {{ file: copy.sql }}\n"
+         grafana: {{ servers: [pi1], {} }}\n{TOPICS}\
+         jobs:\n  copy: {{ file: copy.sql }}\n",
+        grafana::SETTING
     );
     let inventory = deploy_to_one_host(lab, &cli, &services, &["flink", "grafana"]);
     let grafana = format!("{}:3000", address("pi1"));
@@ -84,7 +88,6 @@ pub fn flink_and_grafana_need_no_other_service(lab: &mut Lab) {
 
 /// Deploys to `pi1` with 4 GB. The plan must say that the `single` services can fail.
 fn deploy_to_one_host(lab: &mut Lab, cli: &Cli, services: &str, single: &[&str]) -> PathBuf {
-    lab.reset_hosts();
     lab.run(&["memory", "pi1", "4096"]);
     let text = Inventory::new().with_services(&format!("services:\n{services}"));
     let inventory = cli.write_inventory(&text.replace("memory: 1G", "memory: 4G"));

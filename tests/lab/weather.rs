@@ -6,9 +6,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str, run_with_timeout};
+use crate::support::dashboard::wait_for;
 use crate::support::golden::project_path;
 use crate::support::harness::report_progress;
-use crate::support::lab::{HOSTS, Lab, address, ssh_config};
+use crate::support::lab::{HOSTS, Lab, address, grafana, ssh_config};
 
 /// The longest that one command may take, in seconds.
 const TIME_LIMIT: u64 = 3600;
@@ -17,12 +18,17 @@ const OUTAGE: Duration = Duration::from_secs(75);
 
 /// Deploys the example, kills each host, and restores a backup.
 pub fn the_weather_example_survives_dead_hosts_and_a_restore(lab: &mut Lab) {
-    lab.reset_hosts();
+    lab.recreate_hosts_with_packages(grafana::PACKAGES);
     let cli = Cli::new();
     copy_example(&cli);
     run_sdtd(&cli, "deploy");
     cli.assert_up_to_date(&cli.path("inventory.yaml"));
     run_check(&cli, &[]);
+    let balancer = format!("{}:19300", address("pi1"));
+    let counts = wait_for("all panels have data", 300, || {
+        grafana::run_queries(&balancer)
+    });
+    assert_eq!(counts, (2, 8));
 
     for host in HOSTS {
         kill_under_load(lab, &cli, host);
@@ -38,7 +44,11 @@ fn copy_example(cli: &Cli) {
     run_with_timeout(&mut cli.shell(&copy), 60).assert_success();
     let inventory = std::fs::read_to_string(example.join("inventory.yaml")).unwrap();
     let ssh = format!("ssh: {{ config: {} }}", path_str(&ssh_config()));
-    let mut inventory = inventory.replace("ssh: { user: pi }", &ssh);
+    let mut inventory = inventory.replace("ssh: { user: pi }", &ssh).replace(
+        "grafana: { ",
+        &format!("grafana: {{ {}, ", grafana::SETTING),
+    );
+    grafana::write_archive(cli);
     for host in HOSTS {
         inventory = inventory.replace(&format!("{host}.local"), &address(host));
     }
@@ -109,7 +119,7 @@ fn restore_onto_empty_hosts(lab: &mut Lab, cli: &Cli) {
 
     run_sdtd(cli, "backup --to backups");
     run_sdtd(cli, "destroy");
-    lab.reset_hosts();
+    lab.recreate_hosts_with_packages(grafana::PACKAGES);
     run_sdtd(cli, "deploy");
     run_sdtd(cli, "restore --from backups --replace");
 

@@ -129,4 +129,5 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     );
     assert_eq!(run_clients(&cli, "show", "new", &new), before);
     cli.run(&["plan", "--check"]).assert_success();
+    super::assert_no_stray_configuration(&cli);
 }

@@ -9,6 +9,7 @@ mod dynamic_config;
 mod examples;
 mod external_clients;
 mod foreign_files;
+mod jobs;
 mod load_balancer;
 mod messages;
 mod quickstart;
@@ -50,6 +51,8 @@ pub const TESTS: &[(Level, &str, fn())] = named_tests![
     Long: examples::the_jobs_of_the_streams_example_produce_their_results,
     Long: external_clients::a_broker_is_reached_through_a_forwarded_port,
     Long: foreign_files::other_peoples_files_survive_killed_runs,
+    Lab: jobs::spark_runs_a_job_in_python,
+    Long: jobs::spark_runs_jobs_in_sql_and_from_a_jar,
     Long: load_balancer::zeppelin_has_one_active_server_and_fails_over,
     Long: load_balancer::clients_notice_neither_a_dead_member_nor_a_reload,
     Long: messages::produce_consume_and_groups_agree_with_other_clients,
@@ -173,6 +176,18 @@ fn save_host_logs(cli: &Cli) {
     let mut copy = Command::new("sh");
     copy.args(["-c", script, "sh"]).arg(host_logs_folder());
     let _ = copy.current_dir(cli.path("")).output();
+}
+
+/// Asserts that no program has written to a configuration folder. On other hosts, systemd forbids
+/// that, so a program that tries behaves differently there.
+fn assert_no_stray_configuration(cli: &Cli) {
+    let script = r#"for host in "$PWD"/local/*/*/; do
+        find "${host}etc" -type f | while read -r file; do
+            grep -qF "\"$file\"" "$host"var/lib/sdtd/*/ledger || echo "$file"
+        done
+    done"#;
+    let strays = run_with_timeout(&mut cli.shell(script), 60).assert_success();
+    assert_eq!(strays.stdout, "");
 }
 
 /// Runs a command in a shell that has sourced the first host's `env.sh`, and returns its output.

@@ -30,7 +30,6 @@ const STATE_FOLDER: &str = "/var/lib/sdtd/c";
 /// Returns a service's entry under `services:`.
 fn entry_of(service: &str) -> String {
     let settings = match service {
-        "grafana" => "stand_in: true",
         "hdfs" => "namenodes: 2",
         "keepalived" => "address: 10.0.0.100/24, interface: eth0",
         "telegraf" => "topics: { readings: { numbers: [temperature] } }",

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::fs;
 use std::net::Ipv4Addr;
+use std::path::Path;
 
 use similar::{ChangeTag, TextDiff};
 
@@ -11,6 +13,7 @@ use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::{Plan, Step};
 
+use super::golden::{list_files_recursively, project_path};
 use super::plans::bare_plan;
 
 /// The steps of a first deploy on one host.
@@ -60,24 +63,35 @@ impl Rendered {
         Self { steps, services }
     }
 
-    /// Cuts each long program down to the lines that rendering has changed. The other lines would
-    /// be repeated in every golden file, and the program's own tests cover them.
-    pub fn without_program_sources(mut self, catalog: &Catalog, service: &str) -> Self {
-        let folder = catalog.service_folder(&service.parse().unwrap()).unwrap();
+    /// Replaces each program by the name of its source, and cuts the script `ctl` down to the lines
+    /// that rendering has changed. They would be repeated in every golden file, and have their own tests.
+    pub fn without_program_sources(mut self, catalog: &Catalog) -> Self {
+        let templates = project_path("templates");
+        let mut programs = list_files_recursively(&templates);
+        programs.retain(|path| path.parent().unwrap().ends_with("programs"));
+        let programs: BTreeMap<String, &Path> = programs
+            .iter()
+            .map(|path| {
+                (
+                    fs::read_to_string(path).unwrap(),
+                    path.strip_prefix(&templates).unwrap(),
+                )
+            })
+            .collect();
+
+        let ctl: BTreeSet<&str> = catalog
+            .shared_template("pidfile.sh.j2")
+            .unwrap()
+            .lines()
+            .collect();
         for step in &mut self.steps {
             let Step::File { path, after, .. } = step else {
                 continue;
             };
-            let source = match path.rsplit('/').next().unwrap() {
-                "ctl" => catalog.shared_template("pidfile.sh.j2"),
-                name if name.ends_with(".py") || name.ends_with(".pl") => {
-                    folder.text_file(&format!("programs/{name}"))
-                }
-                _ => None,
-            };
-            if let Some(source) = source {
-                let source: BTreeSet<&str> = source.lines().collect();
-                let changed = after.lines().filter(|line| !source.contains(line));
+            if let Some(source) = programs.get(after) {
+                *after = format!("(a copy of {})\n", source.display());
+            } else if path.ends_with("/ctl") {
+                let changed = after.lines().filter(|line| !ctl.contains(line));
                 let changed: String = changed.map(|line| format!("{line}\n")).collect();
                 *after = format!("(without the lines that are as in its source)\n{changed}");
             }

@@ -33,7 +33,7 @@ pub fn render_case(service: &str, case: &ServiceCase) -> String {
     let [real, on_this_machine] = [&cluster, &local(&cluster)].map(|cluster| {
         Rendered::new(cluster, &catalog, &case.host, &case.memory)
             .only_service(service)
-            .without_program_sources(&catalog, service)
+            .without_program_sources(&catalog)
     });
     let changes = local_difference(&real, &on_this_machine, &case.host);
     format!("{}\n#### as a local host:\n{changes}", real.text())

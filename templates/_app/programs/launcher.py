@@ -15,6 +15,8 @@ and the service manager starts it again.
 After a rollback the JSON files can be those of an earlier sdtd, so keys that came later are optional.
 """
 
+from __future__ import annotations
+
 import ctypes
 import datetime
 import hashlib
@@ -30,6 +32,10 @@ import sys
 import sysconfig
 import threading
 import time
+from collections.abc import Callable, Iterable
+from typing import Any, NoReturn
+
+Settings = dict[str, Any]
 
 CONFIG = os.path.dirname(os.path.abspath(__file__))
 
@@ -49,13 +55,13 @@ VERDICT_TIMEOUT = 1
 NOT_FOUND = 127
 
 
-def read_json(name):
+def read_json(name: str) -> Settings:
     """Returns the content of a file in the app's configuration folder."""
     with open(os.path.join(CONFIG, name), encoding="utf-8") as file:
         return json.load(file)
 
 
-def log(level, message):
+def log(level: str, message: str) -> None:
     """Writes a line to the app's log."""
     print(level, "launcher:", message, flush=True)
 
@@ -67,7 +73,7 @@ class LockLost(Exception):
 class InstanceLock:
     """The lock in ZooKeeper that lets one instance of the app work."""
 
-    def __init__(self, instance):
+    def __init__(self, instance: Settings) -> None:
         # Only apps with a lock have these.
         from kazoo.client import KazooClient
         from kazoo.handlers.threading import SequentialThreadingHandler
@@ -75,7 +81,7 @@ class InstanceLock:
         class ImpatientHandler(SequentialThreadingHandler):
             """Gives up a dead server after a second. By default that takes the whole session, and loses the lock."""
 
-            def create_connection(self, *args, **options):
+            def create_connection(self, *args: object, **options: object) -> object:
                 return super().create_connection(*args, **dict(options, timeout=1))
 
         servers, retry = instance["lock_servers"], dict(max_tries=-1, delay=0.2, max_delay=1)
@@ -83,11 +89,11 @@ class InstanceLock:
         self.client.add_listener(self.note_connection)
         self.folder = "/sdtd-apps/{cluster}/{app}".format(**instance)
         self.lock = self.client.Lock(self.folder, instance["host"])
-        self.disconnected_since = None
+        self.disconnected_since: float | None = None
         self.has_expired = False
         self.client.start(timeout=60)
 
-    def note_connection(self, state):
+    def note_connection(self, state: str) -> None:
         """Remembers since when the connection is down, and whether the session has ended."""
         self.has_expired |= state == "LOST"
         if state == "CONNECTED":
@@ -95,7 +101,7 @@ class InstanceLock:
         elif self.disconnected_since is None:
             self.disconnected_since = time.monotonic()
 
-    def acquire(self, on_standby):
+    def acquire(self, on_standby: Callable[[], None]) -> None:
         """Waits for the lock. Calls `on_standby` once another instance has had it long enough to count as running."""
         from kazoo.exceptions import KazooException
 
@@ -115,13 +121,13 @@ class InstanceLock:
                 on_standby()
             time.sleep(1)
 
-    def check(self):
+    def check(self) -> None:
         """Raises LockLost if the session has ended, or the connection is down for too long."""
         since = self.disconnected_since
         if self.has_expired or (since is not None and time.monotonic() - since > LOCK_GRACE):
             raise LockLost()
 
-    def release(self):
+    def release(self) -> None:
         """Ends the session, so that another instance takes over at once."""
         self.client.stop()
 
@@ -129,13 +135,13 @@ class InstanceLock:
 class RouteAgent:
     """Tells the load balancers whether to send requests to this instance (`agent-check` of HAProxy)."""
 
-    def __init__(self, instance):
+    def __init__(self, instance: Settings) -> None:
         self.instance = instance
         self.answer = b"up\n"
         self.listener = socket.create_server((instance["bind"], instance["agent_port"]))
         threading.Thread(target=self.serve, daemon=True).start()
 
-    def serve(self):
+    def serve(self) -> None:
         """Answers each connection with the state."""
         while True:
             try:
@@ -144,7 +150,7 @@ class RouteAgent:
             except OSError:
                 time.sleep(0.05)  # the load balancer asks again
 
-    def drain(self, process, within):
+    def drain(self, process: subprocess.Popen[bytes], within: float) -> None:
         """Keeps new requests away, and waits up to `within` seconds until the command has answered the others."""
         self.answer = b"down\n"
         time.sleep(AGENT_DELAY)
@@ -155,14 +161,12 @@ class RouteAgent:
                 return
             time.sleep(0.1)
 
-    def has_open_requests(self):
-        """Whether the app's port has an established connection, by the tables of proc_net(5)."""
-        address = socket.inet_aton(socket.gethostbyname(self.instance["bind"]))
-        # Local hosts share these tables, and differ by their addresses.
-        own = ("%08X" % int.from_bytes(address, sys.byteorder) if any(address) else "") + ":%04X" % self.instance["port"]
+    def has_open_requests(self) -> bool:
+        """Whether the app's port has an established connection."""
+        address = socket.gethostbyname(self.instance["bind"])
         for table in filter(os.path.exists, ("/proc/self/net/tcp", "/proc/self/net/tcp6")):
             with open(table, encoding="ascii") as file:
-                if any(row[1].endswith(own) and row[3] == "01" for row in map(str.split, file)):
+                if has_established_connection(file, address, self.instance["port"]):
                     return True
         return False
 
@@ -170,16 +174,16 @@ class RouteAgent:
 class Launcher:
     """Runs the command of one instance, and keeps its state in a file."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.app, self.instance = read_json("app.json"), read_json("instance.json")
         self.tmp = os.path.join(self.instance["data"], "tmp")
         self.state_file = os.path.join(self.tmp, "launcher-state")
-        self.state = None
-        self.lock = None
-        self.agent = None
+        self.state: str | None = None
+        self.lock: InstanceLock | None = None
+        self.agent: RouteAgent | None = None
         self.is_static = self.app["command"] is None
 
-    def set_state(self, state):
+    def set_state(self, state: str) -> None:
         """Writes the state, with this process's ID, so that the state of a dead launcher does not count."""
         if state != self.state:
             self.state = state
@@ -187,7 +191,7 @@ class Launcher:
                 file.write("%d %s" % (os.getpid(), state))
             os.replace(self.state_file + ".new", self.state_file)
 
-    def read_state(self):
+    def read_state(self) -> str:
         """Returns the state that the running launcher wrote, or `stopped` if none runs."""
         try:
             with open(self.state_file, encoding="utf-8") as file:
@@ -197,7 +201,7 @@ class Launcher:
         except (OSError, ValueError):
             return "stopped"
 
-    def check_port(self):
+    def check_port(self) -> None:
         """Exits with an error unless the app's port, if it has one, is open and its health path answers with status 200."""
         port, path = self.instance["port"], self.app["health"]
         if not port:
@@ -216,14 +220,14 @@ class Launcher:
         except (OSError, http.client.HTTPException) as error:
             sys.exit("port %d does not answer: %s" % (port, error))
 
-    def check_balancers(self):
+    def check_balancers(self) -> None:
         """Exits with an error if a load balancer sends this instance no requests. One that does not answer does not count."""
         if not self.instance.get("agent_port"):
             return
         route = read_json("balancers.json")
         refusing = []
 
-        def ask(name, address):
+        def ask(name: str, address: str) -> None:
             connection = http.client.HTTPConnection(address, self.app["route"]["port"], timeout=VERDICT_TIMEOUT)
             try:
                 connection.request("GET", "/", headers={"Sdtd-Backend": route["backend"]})
@@ -246,13 +250,13 @@ class Launcher:
                 % (", ".join(sorted(refusing)), place)
             )
 
-    def replace_references(self, text):
+    def replace_references(self, text: str) -> str:
         """Replaces the references to services in a text by their values."""
         for name, value in self.instance["references"].items():
             text = text.replace("${" + name + "}", value)
         return text
 
-    def environment(self):
+    def environment(self) -> dict[str, str]:
         """Returns the variables of the command: those of sdtd, then the app's own, then its secrets."""
         instance = self.instance
         own = dict(APP_NAME=instance["app"], APP_HOST=instance["host"], BIND=instance["bind"])
@@ -266,12 +270,11 @@ class Launcher:
             variables["TZ"] = self.app["timezone"]
 
         for name, value in self.app["env"].items():
-            value = re.sub(r"\$\{(\w+)(?::-([^}]*))?\}", lambda found: own.get(found[1], found[2] or found[0]), value)
-            variables[name] = self.replace_references(value)
+            variables[name] = self.replace_references(expand_variables(value, own))
         variables.update((key.split()[1], value) for key, value in instance["hidden"].items())
         return variables
 
-    def add_runtimes(self, variables):
+    def add_runtimes(self, variables: dict[str, str]) -> None:
         """Adds the variables by which the command finds Python with its packages, Java and Node."""
         instance = self.instance
         base = os.path.join(self.tmp, "runtime")
@@ -305,7 +308,7 @@ class Launcher:
                 file.write(instance["authority"])
         variables["PATH"] = ":".join(folders)
 
-    def command_line(self):
+    def command_line(self) -> list[str]:
         """Returns the program and its arguments: a shell with the app's command, or the web server of a static site."""
         if not self.is_static:
             return ["/bin/sh", "-c", self.replace_references(self.app["command"])]
@@ -313,7 +316,7 @@ class Launcher:
         user = ["-g", "user root;"] if os.getuid() == 0 else []
         return ["/usr/sbin/nginx", "-c", os.path.join(CONFIG, "site.conf"), *user]
 
-    def run_command(self, state_when_up):
+    def run_command(self, state_when_up: str) -> int:
         """Runs the command to its end, and returns its exit code. Sets the state once it has stayed up for a while."""
         process = subprocess.Popen(
             self.command_line(),
@@ -339,13 +342,13 @@ class Launcher:
             # nginx finishes its requests on SIGQUIT, and cuts them off on SIGTERM.
             stop_process_group(process, signal.SIGQUIT if self.is_static else signal.SIGTERM, stop_within)
 
-    def pause(self):
+    def pause(self) -> None:
         """Sleeps for a moment. Raises LockLost if the instance must not go on."""
         time.sleep(PAUSE)
         if self.lock:
             self.lock.check()
 
-    def run_on_schedule(self):
+    def run_on_schedule(self) -> NoReturn:
         """Runs the command at each time of the schedule. Times that pass while it runs are skipped."""
         code = 0
         while True:
@@ -357,7 +360,7 @@ class Launcher:
             code = self.run_command("running")
             log("ERROR" if code else "INFO", "the run ended with exit code %d" % code)
 
-    def run_once(self):
+    def run_once(self) -> NoReturn:
         """Runs the command unless this version has succeeded before, and then stays, so that sdtd sees the result."""
         version = json.dumps([self.app["command"], self.app["env"], self.instance["code"], self.instance["packages"]])
         marker = os.path.join(self.instance["data"], "done-" + hashlib.sha256(version.encode()).hexdigest()[:12])
@@ -375,7 +378,7 @@ class Launcher:
         while True:
             signal.pause()
 
-    def remove_earlier_compiled_files(self):
+    def remove_earlier_compiled_files(self) -> None:
         """Deletes what Python compiled for versions of the code and of the packages that the host no longer has."""
         store = os.path.dirname(os.path.dirname(self.instance["code"]))
         compiled = os.path.join(self.tmp, "compiled", store.lstrip("/"))
@@ -383,7 +386,7 @@ class Launcher:
             if not os.path.exists(os.path.join(store, name)):
                 shutil.rmtree(os.path.join(compiled, name), ignore_errors=True)
 
-    def run(self):
+    def run(self) -> None:
         """Runs the app until the launcher gets SIGTERM, the command ends, or the lock is lost."""
         signal.signal(signal.SIGTERM, exit_on_signal)
         os.makedirs(os.path.join(self.instance["data"], "files"), exist_ok=True)
@@ -410,13 +413,27 @@ class Launcher:
                 self.lock.release()
 
 
-def next_run(schedule, timezone, now):
+def has_established_connection(table: Iterable[str], address: str, port: int) -> bool:
+    """Whether the lines of a TCP table of proc_net(5) have one at an IPv4 address and port."""
+    packed = socket.inet_aton(address)
+    # Local hosts share these tables, and differ by their addresses.
+    own = ("%08X" % int.from_bytes(packed, sys.byteorder) if any(packed) else "") + ":%04X" % port
+    return any(row[1].endswith(own) and row[3] == "01" for row in map(str.split, table))
+
+
+def expand_variables(text: str, variables: dict[str, str]) -> str:
+    """Replaces `${NAME}` and `${NAME:-DEFAULT}`. An unknown name without a default stays as it is."""
+    return re.sub(r"\$\{(\w+)(?::-([^}]*))?\}", lambda found: variables.get(found[1], found[2] or found[0]), text)
+
+
+def next_run(schedule: str, timezone: str | None, now: float) -> datetime.datetime:
     """Returns the first time of a schedule after the timestamp `now`, in a time zone or else in UTC.
 
     A time that the clocks skip in spring comes an hour later, and one that they repeat in autumn counts once.
     """
-    from croniter import croniter  # only scheduled apps have it
     from zoneinfo import ZoneInfo
+
+    from croniter import croniter  # only scheduled apps have it
 
     zone = ZoneInfo(timezone) if timezone else datetime.timezone.utc
     # croniter gets no zone: its versions differ in how they handle those days. It begins early, for a skipped time.
@@ -427,24 +444,24 @@ def next_run(schedule, timezone, now):
             return due
 
 
-def describe_end(code):
+def describe_end(code: int) -> str:
     """Returns the log's line for the end of the command. It has no level, so that sdtd shows the output before it too."""
     hint = ": a program was not found. Java and Node need `needs: [java]` or `needs: [node]`" if code == NOT_FOUND else ""
     return "launcher: the command ended with exit code %d%s" % (code, hint)
 
 
-def exit_on_signal(*_):
+def exit_on_signal(*_: object) -> NoReturn:
     """Ends the launcher without an error, after it has stopped the command. Further signals don't interrupt that."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     sys.exit(0)
 
 
-def end_with_parent():
+def end_with_parent() -> None:
     """Asks Linux to send SIGTERM to this process if the launcher is killed (PR_SET_PDEATHSIG)."""
     ctypes.CDLL(None).prctl(1, signal.SIGTERM)
 
 
-def stop_process_group(process, stop_signal, within):
+def stop_process_group(process: subprocess.Popen[bytes], stop_signal: int, within: float) -> None:
     """Sends a signal to a process and its children, and kills those that remain after `within` seconds."""
     until = time.monotonic() + within
     try:
@@ -458,7 +475,7 @@ def stop_process_group(process, stop_signal, within):
         pass  # all have ended
 
 
-def main():
+def main() -> None:
     if len(sys.argv) != 2 or sys.argv[1] not in ("run", "state", "ready", "serves", "healthy"):
         sys.exit("usage: launcher.py run | state | ready | serves | healthy")
     launcher = Launcher()

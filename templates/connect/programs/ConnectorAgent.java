@@ -72,13 +72,14 @@ public final class ConnectorAgent {
                     printAnswer("Ok", null);
                 }
             } catch (Refusal refusal) {
-                printAnswer("Err", List.of(HostValues.maskSecrets(refusal.getMessage()), refusal.help));
+                printAnswer("Err", List.of(HostValues.SECRETS.mask(refusal.getMessage()), refusal.help));
             }
         }
     }
 
     private static void printAnswer(String outcome, Object value) {
-        System.out.writeBytes(("\n@sdtd " + JSON.valueToTree(Collections.singletonMap(outcome, value)) + "\n").getBytes(UTF_8));
+        var line = ("\n@sdtd " + JSON.valueToTree(Collections.singletonMap(outcome, value)) + "\n").getBytes(UTF_8);
+        System.out.write(line, 0, line.length);
         System.out.flush();
     }
 
@@ -236,7 +237,7 @@ public final class ConnectorAgent {
         var start = SETTINGS.getProperty("rest.advertised.listener") + "://" + host + ":" + SETTINGS.getProperty("rest.advertised.port");
         var request = (HttpURLConnection) new URL(start + path).openConnection();
         request.setRequestMethod(method);
-        request.setRequestProperty("Authorization", RestGuard.authorization());
+        request.setRequestProperty("Authorization", RestGuard.formatAuthorization(SETTINGS.getProperty("sdtd.password")));
         request.setRequestProperty("Accept", "application/json");
         request.setRequestProperty("Content-Type", "application/json");
         request.setConnectTimeout(2000);

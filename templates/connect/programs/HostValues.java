@@ -16,10 +16,9 @@ import org.apache.kafka.common.config.provider.ConfigProvider;
 public final class HostValues implements ConfigProvider {
     private static final Properties VALUES = readProperties("values.properties");
     private static final Pattern PLACEHOLDER = Pattern.compile("\\$\\{sdtd:([^}]+)}");
-    /** What separates the parts of a secret setting, such as the key in an address or after `Bearer`. */
-    private static final Pattern SEPARATOR = Pattern.compile("[?&= ]");
-    /** A shorter part may be an ordinary word. */
-    private static final int SHORTEST_SECRET = 8;
+    /** Hides the secret settings. */
+    static final SecretMask SECRETS = new SecretMask(VALUES.stringPropertyNames().stream()
+        .filter(name -> name.startsWith("secret.") || name.endsWith(".password")).map(HostValues::resolve).toArray(String[]::new));
 
     /** Reads a file of the service's configuration folder. */
     static Properties readProperties(String name) {
@@ -30,22 +29,6 @@ public final class HostValues implements ConfigProvider {
             throw new UncheckedIOException(error);
         }
         return properties;
-    }
-
-    /** Returns a text of a plugin without the secret settings, and without those of their parts that may be a key. */
-    static String maskSecrets(String text) {
-        for (var name : VALUES.stringPropertyNames()) {
-            if (name.startsWith("secret.") || name.endsWith(".password")) {
-                var parts = SEPARATOR.split(resolve(name));
-                // An address without its query tells which API fails.
-                for (int index = parts.length > 1 && parts[0].matches("https?://[^@]*") ? 1 : 0; index < parts.length; index++) {
-                    if (parts[index].length() >= SHORTEST_SECRET) {
-                        text = text.replace(parts[index], "****");
-                    }
-                }
-            }
-        }
-        return text;
     }
 
     /** A secret may have references in it. */

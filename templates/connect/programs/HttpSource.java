@@ -46,7 +46,7 @@ public final class HttpSource extends SourceConnector {
 
     private Map<String, String> settings;
 
-    private static long parseMs(String key, Object text) {
+    static long parseMs(String key, Object text) {
         var found = DURATION.matcher(String.valueOf(text));
         if (!found.matches()) {
             throw new ConfigException("`" + key + "` must be a time with its unit, such as 30s or 5m");
@@ -54,7 +54,7 @@ public final class HttpSource extends SourceConnector {
         return Long.parseLong(found.group(1)) * UNITS_MS.get(found.group(2));
     }
 
-    private static URL parseUrl(Object url) {
+    static URL parseUrl(Object url) {
         try {
             var parsed = new URI(url == null ? "" : ((Password) url).value());
             if (parsed.getHost() != null && parsed.getScheme() != null && parsed.getScheme().matches("https?")) {
@@ -89,9 +89,9 @@ public final class HttpSource extends SourceConnector {
         private URL url;
         private TaskNote note;
         private Map<String, Integer> partition;
-        private long intervalMs, timeoutMs, retryMs = FIRST_RETRY_MS, dueMs, mostMessageBytes;
+        private long intervalMs, timeoutMs, retryMs = FIRST_RETRY_MS, dueMs;
         private FutureTask<JsonNode> request;
-        private Set<String> lastElements = Set.of();
+        private ApiElements elements;
 
         @Override
         public void start(Map<String, String> settings) {
@@ -101,7 +101,8 @@ public final class HttpSource extends SourceConnector {
             timeoutMs = parseMs("timeout", config.getString("timeout"));
             note = new TaskNote(settings);
             // The rest is for the message's own fields.
-            mostMessageBytes = Long.parseLong(settings.getOrDefault("producer.override.max.request.size", "1048576")) - 1024;
+            long maxMessageBytes = Long.parseLong(settings.getOrDefault("producer.override.max.request.size", "1048576")) - 1024;
+            elements = new ApiElements(config.getString("items"), config.getList("key"), config.getBoolean("changes_only"), maxMessageBytes);
 
             // Other settings have an offset of their own, so that they are tried at once.
             partition = Map.of("settings", settings.hashCode());
@@ -134,8 +135,8 @@ public final class HttpSource extends SourceConnector {
                 return records;
             } catch (TimeoutException stillWaiting) {
                 return null;
-            } catch (ExecutionException | RequestFailure error) {
-                var cause = error instanceof RequestFailure ? error : error.getCause();
+            } catch (ExecutionException | ApiElements.MissingItems error) {
+                var cause = error instanceof ExecutionException ? error.getCause() : error;
                 note.noteFailure(url.getHost() + (url.getPort() < 0 ? "" : ":" + url.getPort()) + " " + describeFailure(cause));
                 request = null;
                 dueMs = System.currentTimeMillis() + Math.min(retryMs, intervalMs);
@@ -145,7 +146,7 @@ public final class HttpSource extends SourceConnector {
         }
 
         private String describeFailure(Throwable error) {
-            if (error instanceof RequestFailure) {
+            if (error instanceof RequestFailure || error instanceof ApiElements.MissingItems) {
                 return error.getMessage();
             } else if (error instanceof SocketTimeoutException) {
                 return "does not answer within " + config.getString("timeout");
@@ -228,64 +229,20 @@ public final class HttpSource extends SourceConnector {
             }
         }
 
-        private List<SourceRecord> createRecords(JsonNode answer) throws RequestFailure {
-            var items = config.getString("items");
-            var list = items.isEmpty() ? answer : findField(answer, items);
-            if (list == null) {
-                var fields = new ArrayList<String>();
-                answer.fieldNames().forEachRemaining(fields::add);
-                throw new RequestFailure("answers without the field `" + items + "`; its fields are " + fields.subList(0, Math.min(10, fields.size())));
+        private List<SourceRecord> createRecords(JsonNode response) throws ApiElements.MissingItems {
+            var batch = elements.split(response);
+            if (batch.rejection != null) {
+                note.noteRejection(batch.rejection);
             }
+            note.noteSuccess(batch.remark);
 
             var records = new ArrayList<SourceRecord>();
-            var elements = new HashSet<String>();
             long nowMs = System.currentTimeMillis();
-            int count = 0, withoutKey = 0;
-            for (var element : list.isArray() ? list : List.of(list)) {
-                var key = readKey(element);
-                var value = element.toString();
-                count++;
-                withoutKey += key == null && !config.getList("key").isEmpty() ? 1 : 0;
-                if (config.getBoolean("changes_only")) {
-                    elements.add(value);
-                }
-                // Connect would end the task at such a message, and lose those behind it.
-                int bytes = (key + value).getBytes(UTF_8).length;
-                if (bytes > mostMessageBytes) {
-                    note.noteRejection("element " + count + " of an answer has " + bytes + " bytes and is left out: a message can have " + mostMessageBytes);
-                } else if (!lastElements.contains(value)) {
-                    records.add(new SourceRecord(partition, Map.of("time", nowMs), config.getString("topic"), null,
-                        Schema.OPTIONAL_STRING_SCHEMA, key, Schema.STRING_SCHEMA, value, nowMs));
-                }
-            }
-            lastElements = elements;
-
-            if (withoutKey > 0) {
-                note.noteSuccess(withoutKey + " of " + count + " elements lack the field that `key` names, and are sent without a key"
-                    + (list.isArray() ? "" : "; if the answer has a list, name it with `items`"));
-            } else {
-                note.noteSuccess(count == 0 ? "the last answer had no elements" : "");
+            for (var element : batch.elements) {
+                records.add(new SourceRecord(partition, Map.of("time", nowMs), config.getString("topic"), null,
+                    Schema.OPTIONAL_STRING_SCHEMA, element.key, Schema.STRING_SCHEMA, element.value, nowMs));
             }
             return records;
-        }
-
-        /** Returns the fields of the key with a slash between them; null if there are none, or one is missing. */
-        private String readKey(JsonNode element) {
-            var parts = new ArrayList<String>();
-            for (var path : config.getList("key")) {
-                var field = findField(element, path);
-                if (field == null) {
-                    return null;
-                }
-                parts.add(field.isValueNode() ? field.asText() : field.toString());
-            }
-            return parts.isEmpty() ? null : String.join("/", parts);
-        }
-
-        /** Returns a field by its name, or by names and indexes with dots between them; null if it is missing or null. */
-        private static JsonNode findField(JsonNode value, String path) {
-            var field = value.has(path) ? value.get(path) : value.at("/" + path.replace("~", "~0").replace("/", "~1").replace('.', '/'));
-            return field.isMissingNode() || field.isNull() ? null : field;
         }
 
         @Override

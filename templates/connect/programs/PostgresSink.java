@@ -33,10 +33,7 @@ import org.slf4j.LoggerFactory;
  * 2. A message's place is its row's key, so one that comes again adds no row. Its time is part of that key, since a
  *    topic that is created again begins at offset 0.
  * 3. A message that PostgreSQL refuses goes to the dead-letter topic. Any other error is tried again for ever.
- * 4. The database notes how far each table has come. If that is behind Connect's offset, the table is new or was
- *    restored, and the task goes back. It never skips ahead.
- * 5. A partition may lose its end in a power cut, and new messages then get offsets that the task has passed. So after
- *    a start or a pause, the task reads the message of its newest row again, and goes back until one is unchanged.
+ * 4. PartitionProgress finds out when the table lacks earlier messages, and the task then goes back.
  */
 public final class PostgresSink extends SinkConnector {
     private static final String DEAD_LETTERS = "errors.deadletterqueue.topic.name";
@@ -63,7 +60,7 @@ public final class PostgresSink extends SinkConnector {
         return new Config(values);
     }
 
-    private static String findProblem(String key, String value) {
+    static String findProblem(String key, String value) {
         if (key.equals("database") && !value.startsWith("jdbc:postgresql:") && !URL.matcher(value).matches()) {
             return "must have the form postgresql://USER:PASSWORD@HOST:PORT/NAME";
         } else if (key.equals("table") && !value.matches("([\\w-]{1,63}\\.)?[\\w-]{1,63}")) {
@@ -95,36 +92,7 @@ public final class PostgresSink extends SinkConnector {
         private TaskNote note;
         private Connection connection;
         private long rejected, checkedAtMs, receivedAtMs;
-        /** The offset at which Connect goes on in each partition, as far as that is known. */
-        private final Map<TopicPartition, Long> nextOffsets = new HashMap<>();
-        /** The positions in the database as this task has last seen or written them. */
-        private final Map<TopicPartition, Long> knownPositions = new HashMap<>();
-        /** The partitions whose position was validated since their assignment, and those validated since the last pause. */
-        private final Set<TopicPartition> validated = new HashSet<>(), validatedSincePause = new HashSet<>();
-        /** The validations that wait for their message. */
-        private final Map<TopicPartition, Validation> validations = new HashMap<>();
-        /** After a validation that found no loss: the offset before which messages are only repeated. */
-        private final Map<TopicPartition, Long> repeatedBefore = new HashMap<>();
-
-        /** Reads the message of a row again, to learn whether the log before `position` is still the one that was written. */
-        private static final class Validation {
-            final long position, offset, distance;
-            /** The times of the rows at that offset. There are several after an earlier truncation; null accepts any. */
-            final Set<Long> timesMs;
-
-            Validation(long position, long offset, long distance, Set<Long> timesMs) {
-                this.position = position;
-                this.offset = offset;
-                this.distance = distance;
-                this.timesMs = timesMs;
-            }
-
-            /** A message at another offset shows retention or compaction, and the task goes on from there. */
-            boolean accepts(SinkRecord first) {
-                return timesMs == null || first.originalKafkaOffset() != offset
-                    || timesMs.contains(Objects.requireNonNullElse(first.timestamp(), 0L));
-            }
-        }
+        private final Map<TopicPartition, PartitionProgress> progress = new HashMap<>();
 
         @Override
         public void start(Map<String, String> given) {
@@ -150,35 +118,7 @@ public final class PostgresSink extends SinkConnector {
                     connection = connect();
                     prepareTable();
                 }
-                var firstRecords = new HashMap<TopicPartition, SinkRecord>();
-                given.forEach(record -> firstRecords.putIfAbsent(partitionOf(record), record));
-                var firstOffsets = new HashMap<>(nextOffsets);
-                firstRecords.forEach((partition, record) -> firstOffsets.put(partition, record.originalKafkaOffset()));
-
-                var positionsBehind = findPositionsBehind(firstOffsets);
-                firstOffsets.keySet().removeAll(positionsBehind.keySet());
-                var nextValidations = findNextValidations(firstRecords, firstOffsets);
-                var seeks = new HashMap<>(positionsBehind);
-                nextValidations.forEach((partition, validation) -> seeks.put(partition, validation.offset));
-
-                var records = new ArrayList<>(given);
-                records.removeIf(record -> seeks.containsKey(partitionOf(record)) || isRepeated(record));
-                var refused = new IdentityHashMap<SinkRecord, String>();
-                insertOrRefuse(records, refused);
-                sendDeadLetters(records, refused);
-                savePositions(records);
-
-                // Only now: after an error, Connect would go back and still deliver these records first.
-                context.offset(seeks);
-                knownPositions.putAll(positionsBehind);
-                nextOffsets.putAll(seeks);
-                validations.keySet().removeAll(firstRecords.keySet());
-                validations.keySet().removeAll(positionsBehind.keySet());
-                validations.putAll(nextValidations);
-                validated.addAll(firstOffsets.keySet());
-                firstOffsets.keySet().stream().filter(firstRecords::containsKey).forEach(validatedSincePause::add);
-                repeatedBefore.keySet().removeAll(seeks.keySet());
-                records.forEach(record -> repeatedBefore.remove(partitionOf(record)));
+                writeBatch(given);
                 if (!given.isEmpty()) {
                     receivedAtMs = System.currentTimeMillis();
                 }
@@ -190,12 +130,68 @@ public final class PostgresSink extends SinkConnector {
             note.noteSuccess("");
         }
 
+        private void writeBatch(Collection<SinkRecord> given) throws SQLException {
+            if (System.currentTimeMillis() - receivedAtMs > MAX_UNCHECKED_PAUSE_MS) {
+                progress.values().forEach(PartitionProgress::notePause);
+            }
+            var firstMessages = new HashMap<TopicPartition, PartitionProgress.Message>();
+            for (var record : given) {
+                firstMessages.putIfAbsent(partitionOf(record), new PartitionProgress.Message(record.originalKafkaOffset(), timestampOf(record)));
+                progress.computeIfAbsent(partitionOf(record), partition -> new PartitionProgress());
+            }
+
+            var storedPositions = readPositions();
+            var drafts = new HashMap<TopicPartition, PartitionProgress>();
+            var seeks = new HashMap<TopicPartition, Long>();
+            for (var partition : progress.keySet()) {
+                var draft = progress.get(partition).copy();
+                drafts.put(partition, draft);
+                var offset = draft.findSeek(firstMessages.get(partition), storedPositions.getOrDefault(partition, 0L), maxOffset -> findNewestRows(partition, maxOffset));
+                if (offset != null) {
+                    seeks.put(partition, offset);
+                }
+            }
+
+            var records = new ArrayList<>(given);
+            records.removeIf(record -> seeks.containsKey(partitionOf(record)) || drafts.get(partitionOf(record)).isRepeated(record.originalKafkaOffset()));
+            var refused = new IdentityHashMap<SinkRecord, String>();
+            insertOrRefuse(records, refused);
+            sendDeadLetters(records, refused);
+
+            var reached = new HashMap<TopicPartition, Long>();
+            records.forEach(record -> reached.put(partitionOf(record), record.originalKafkaOffset() + 1));
+            writePositions(reached);
+
+            // Only now: after an error, Connect would go back and still deliver these records first.
+            context.offset(seeks);
+            reached.forEach((partition, position) -> drafts.get(partition).noteWritten(position));
+            progress.putAll(drafts);
+        }
+
         private static TopicPartition partitionOf(SinkRecord record) {
             return new TopicPartition(record.originalTopic(), record.originalKafkaPartition());
         }
 
-        /** Returns the partitions of which the table lacks earlier messages, each with the offset to go back to. */
-        private Map<TopicPartition, Long> findPositionsBehind(Map<TopicPartition, Long> firstOffsets) throws SQLException {
+        private static long timestampOf(SinkRecord record) {
+            return Objects.requireNonNullElse(record.timestamp(), 0L);
+        }
+
+        private PartitionProgress.Rows findNewestRows(TopicPartition partition, long maxOffset) throws SQLException {
+            var ofPartition = " from " + table + " where topic = " + quoteText(partition.topic()) + " and kafka_partition = " + partition.partition();
+            try (var statement = connection.createStatement()) {
+                var rows = statement.executeQuery("select kafka_offset, round(extract(epoch from time) * 1000)" + ofPartition
+                    + " and kafka_offset = (select max(kafka_offset)" + ofPartition + " and kafka_offset <= " + maxOffset + ")");
+                long offset = -1;
+                var timestampsMs = new HashSet<Long>();
+                while (rows.next()) {
+                    offset = rows.getLong(1);
+                    timestampsMs.add(rows.getLong(2));
+                }
+                return timestampsMs.isEmpty() ? null : new PartitionProgress.Rows(offset, timestampsMs);
+            }
+        }
+
+        private Map<TopicPartition, Long> readPositions() throws SQLException {
             var stored = new HashMap<TopicPartition, Long>();
             try (var statement = connection.createStatement()) {
                 // This also fails if the table was dropped.
@@ -205,82 +201,13 @@ public final class PostgresSink extends SinkConnector {
                     stored.put(new TopicPartition(rows.getString(1), rows.getInt(2)), rows.getLong(3));
                 }
             }
-
-            var behind = new HashMap<TopicPartition, Long>();
-            firstOffsets.forEach((partition, offset) -> {
-                Long position = stored.getOrDefault(partition, 0L);
-                // Offsets have gaps, so a position that this task knows is no sign of missing rows.
-                if (position < offset && !position.equals(knownPositions.get(partition))) {
-                    behind.put(partition, position);
-                }
-            });
-            return behind;
+            return stored;
         }
 
-        /** Returns the validations that begin or go further back. Their partitions' records are not written. */
-        private Map<TopicPartition, Validation> findNextValidations(Map<TopicPartition, SinkRecord> firstRecords, Map<TopicPartition, Long> firstOffsets)
-                throws SQLException {
-            if (System.currentTimeMillis() - receivedAtMs > MAX_UNCHECKED_PAUSE_MS) {
-                validatedSincePause.clear();
-                repeatedBefore.clear();
-            }
-
-            var next = new HashMap<TopicPartition, Validation>();
-            for (var partition : firstOffsets.keySet()) {
-                var first = firstRecords.get(partition);
-                var pending = validations.get(partition);
-                Validation validation = null;
-                if (pending == null) {
-                    if (first == null ? !validated.contains(partition) : !validatedSincePause.contains(partition)) {
-                        validation = prepareValidation(partition, firstOffsets.get(partition), 1);
-                    }
-                } else if (first != null && !pending.accepts(first)) {
-                    validation = prepareValidation(partition, pending.position, 2 * (pending.position - pending.offset));
-                    if (validation == null) {
-                        // No earlier row is left to compare with.
-                        validation = new Validation(pending.position, 0, Long.MAX_VALUE, null);
-                    }
-                } else if (first != null && pending.distance == 1 && first.originalKafkaOffset() >= pending.offset) {
-                    repeatedBefore.put(partition, pending.position);
-                    nextOffsets.put(partition, pending.position);
-                } else if (first != null) {
-                    LoggerFactory.getLogger(PostgresSink.class).warn("{} has lost its last messages, and new ones get their offsets: going back from offset {} to {}",
-                        partition, pending.position, first.originalKafkaOffset());
-                }
-                if (validation != null) {
-                    next.put(partition, validation);
-                }
-            }
-            return next;
-        }
-
-        /** Returns the validation by the newest row that is at least `distance` before a position; null if there is none. */
-        private Validation prepareValidation(TopicPartition partition, long position, long distance) throws SQLException {
-            var ofPartition = " from " + table + " where topic = " + quoteText(partition.topic()) + " and kafka_partition = " + partition.partition();
-            try (var statement = connection.createStatement()) {
-                var rows = statement.executeQuery("select kafka_offset, round(extract(epoch from time) * 1000)" + ofPartition
-                    + " and kafka_offset = (select max(kafka_offset)" + ofPartition + " and kafka_offset <= " + (position - distance) + ")");
-                long offset = -1;
-                var timesMs = new HashSet<Long>();
-                while (rows.next()) {
-                    offset = rows.getLong(1);
-                    timesMs.add(rows.getLong(2));
-                }
-                return offset < 0 ? null : new Validation(position, offset, distance, timesMs);
-            }
-        }
-
-        private boolean isRepeated(SinkRecord record) {
-            return record.originalKafkaOffset() < repeatedBefore.getOrDefault(partitionOf(record), 0L);
-        }
-
-        private void savePositions(List<SinkRecord> records) throws SQLException {
-            var reached = new HashMap<TopicPartition, Long>();
-            records.forEach(record -> reached.put(partitionOf(record), record.originalKafkaOffset() + 1));
+        private void writePositions(Map<TopicPartition, Long> reached) throws SQLException {
             if (reached.isEmpty()) {
                 return;
             }
-
             var rows = new StringJoiner(", ");
             reached.forEach((partition, offset) ->
                 rows.add("(" + quoteText(table) + ", " + quoteText(partition.topic()) + ", " + partition.partition() + ", " + offset + ")"));
@@ -288,30 +215,23 @@ public final class PostgresSink extends SinkConnector {
                 statement.execute("insert into " + positions + " values " + rows
                     + " on conflict (table_name, topic, kafka_partition) do update set next_offset = excluded.next_offset");
             }
-            knownPositions.putAll(reached);
-            nextOffsets.putAll(reached);
         }
 
         @Override
         public Map<TopicPartition, OffsetAndMetadata> preCommit(Map<TopicPartition, OffsetAndMetadata> offsets) {
-            offsets.forEach((partition, next) -> nextOffsets.putIfAbsent(partition, next.offset()));
+            offsets.forEach((partition, next) -> progress.computeIfAbsent(partition, added -> new PartitionProgress()).noteCommitted(next.offset()));
             return offsets;
         }
 
         @Override
         public void close(Collection<TopicPartition> partitions) {
-            nextOffsets.keySet().removeAll(partitions);
-            knownPositions.keySet().removeAll(partitions);
-            validated.removeAll(partitions);
-            validatedSincePause.removeAll(partitions);
-            validations.keySet().removeAll(partitions);
-            repeatedBefore.keySet().removeAll(partitions);
+            progress.keySet().removeAll(partitions);
         }
 
         private RetriableException retryLater(String cause) {
             note.noteFailure(cause);
             context.timeout(RETRY_MS);
-            var retry = new RetriableException(HostValues.maskSecrets(cause));
+            var retry = new RetriableException(HostValues.SECRETS.mask(cause));
             // Connect logs it each second.
             retry.setStackTrace(new StackTraceElement[0]);
             return retry;
@@ -434,7 +354,7 @@ public final class PostgresSink extends SinkConnector {
                 statement.setArray(1, connection.createArrayOf("text", records.stream().map(SinkRecord::originalTopic).toArray(String[]::new)));
                 statement.setArray(2, connection.createArrayOf("int4", records.stream().map(SinkRecord::originalKafkaPartition).toArray(Integer[]::new)));
                 statement.setArray(3, connection.createArrayOf("int8", records.stream().map(SinkRecord::originalKafkaOffset).toArray(Long[]::new)));
-                statement.setArray(4, connection.createArrayOf("int8", records.stream().map(one -> Objects.requireNonNullElse(one.timestamp(), 0L)).toArray(Long[]::new)));
+                statement.setArray(4, connection.createArrayOf("int8", records.stream().map(Writer::timestampOf).toArray(Long[]::new)));
                 statement.setArray(5, connection.createArrayOf("text", records.stream().map(Writer::readKey).toArray(String[]::new)));
                 statement.setArray(6, connection.createArrayOf("bytea", records.stream().map(this::readValue).toArray(byte[][]::new)));
                 statement.executeUpdate();
@@ -442,7 +362,7 @@ public final class PostgresSink extends SinkConnector {
         }
 
         /** A key that is no text is stored as PostgreSQL prints bytes: \x and hexadecimal digits. */
-        private static String readKey(SinkRecord record) {
+        static String readKey(SinkRecord record) {
             if (!(record.key() instanceof byte[])) {
                 return Objects.toString(record.key(), null);
             }
@@ -503,7 +423,7 @@ public final class PostgresSink extends SinkConnector {
         }
 
         /** Returns the server's message without the data that it quotes, since those who see a state may not read messages. */
-        private static String describeError(SQLException error) {
+        static String describeError(SQLException error) {
             var server = error instanceof PSQLException ? ((PSQLException) error).getServerErrorMessage() : null;
             var message = server == null ? error.getMessage() : server.getMessage();
             if (Objects.toString(error.getSQLState(), "").startsWith("22")) {
@@ -513,8 +433,12 @@ public final class PostgresSink extends SinkConnector {
         }
 
         private void closeConnection() {
-            try (var closing = connection) {
-                connection = null;
+            var closing = connection;
+            connection = null;
+            try {
+                if (closing != null) {
+                    closing.close();
+                }
             } catch (SQLException error) {
                 LoggerFactory.getLogger(PostgresSink.class).debug("a connection did not close", error);
             }

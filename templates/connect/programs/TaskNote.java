@@ -44,7 +44,7 @@ final class TaskNote {
 
     /** Notes why the task has to try again, and logs that unless it is the same as before. */
     synchronized void noteFailure(String why) {
-        why = HostValues.maskSecrets(why);
+        why = HostValues.SECRETS.mask(why);
         if (!why.equals(cause)) {
             LoggerFactory.getLogger(TaskNote.class).warn(why);
         }

@@ -5,4 +5,4 @@ inventory: |
   hosts: { h1: 10.0.0.1 }
   services:
     influxdb: { servers: 1, databases: [house] }
-    grafana: { servers: 1, stand_in: true }
+    grafana: { servers: 1 }

@@ -1,5 +1,5 @@
 #!/bin/sh
 # Dumps, counts or replaces all databases, for `sdtd backup` and `sdtd restore`.
-/usr/bin/python3 "$SDTD_CONFIG/backup.py" "$1" || exit
+/usr/bin/python3 -B "$SDTD_CONFIG/backup.py" "$1" || exit
 # A restored database has the grants of its backup, which can lack those for this cluster's readers.
 [ "$1" != swap ] || exec /usr/bin/python3 "$SDTD_CONFIG/control.py" create-databases

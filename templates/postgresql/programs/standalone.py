@@ -5,6 +5,8 @@
 2. It answers Patroni's checks, for sdtd and the load balancer.
 """
 
+from __future__ import annotations
+
 import contextlib
 import ctypes
 import http.server
@@ -15,8 +17,11 @@ import signal
 import subprocess
 import threading
 import time
+from typing import Any
 
 import psycopg2  # it comes with Patroni
+
+Settings = dict[str, Any]
 
 # What pg_rewind calls on the primary: https://www.postgresql.org/docs/current/app-pgrewind.html
 REWIND_FUNCTIONS = [
@@ -29,7 +34,7 @@ REWIND_FUNCTIONS = [
 PR_SET_PDEATHSIG = 1
 
 
-def run(settings):
+def run(settings: Settings) -> int | str:
     """Runs PostgreSQL until it ends or this process is stopped. Returns its exit code, or why it can't start."""
     postgresql = settings["postgresql"]
     data = postgresql["data_dir"]
@@ -40,26 +45,28 @@ def run(settings):
     write_configuration(settings)
 
     # To PostgreSQL, SIGINT is the fast shutdown. SIGTERM would wait for all clients.
-    end_with_parent = lambda: ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGINT)
+    def end_with_parent() -> None:
+        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGINT)
+
     server = subprocess.Popen([postgresql["bin_dir"] + "/postgres", "-D", data], preexec_fn=end_with_parent, start_new_session=True)
     signal.signal(signal.SIGTERM, lambda *_: server.send_signal(signal.SIGINT))
 
     address, port = settings["restapi"]["listen"].rsplit(":", 1)
     checks = http.server.ThreadingHTTPServer((address, int(port)), CheckHandler)
-    checks.postgresql = postgresql
+    CheckHandler.postgresql = postgresql
     threading.Thread(target=checks.serve_forever, daemon=True).start()
     threading.Thread(target=forget_patroni, args=(postgresql,), daemon=True).start()
     return server.wait()
 
 
-def reload(settings):
+def reload(settings: Settings) -> int:
     """Applies changed settings that need no restart. Returns an exit code."""
     write_configuration(settings)
     postgresql = settings["postgresql"]
     return subprocess.run([postgresql["bin_dir"] + "/pg_ctl", "reload", "--silent", "-D", postgresql["data_dir"]]).returncode
 
 
-def create_database(settings):
+def create_database(settings: Settings) -> None:
     """Creates the data folder, with the users that standbys will need. It gets its name only when it is complete."""
     postgresql = settings["postgresql"]
     draft = postgresql["data_dir"] + ".new"
@@ -86,28 +93,31 @@ def create_database(settings):
     subprocess.run(["sync", os.path.dirname(draft)], check=True)
 
 
-def quote_login(login):
+def quote_login(login: dict[str, str]) -> tuple[str, str]:
     """Returns a user's name, and its password as SQL on one line."""
     return login["username"], "E'" + "".join(f"\\x{byte:02x}" for byte in login["password"].encode()) + "'"
 
 
-def write_configuration(settings):
+def format_parameters(settings: Settings) -> list[str]:
+    """Returns the lines of postgresql.conf."""
+    address, port = settings["postgresql"]["listen"].rsplit(":", 1)
+    parameters = {
+        **settings["bootstrap"]["dcs"]["postgresql"]["parameters"],
+        **settings["postgresql"]["parameters"],
+        **{"listen_addresses": address, "port": port, "cluster_name": settings["scope"], "wal_log_hints": "on"},
+    }
+    lines = ["# Written by sdtd at each start.", "include 'postgresql.base.conf'"]
+    return lines + ["{} = '{}'".format(key, str(value).replace("\\", "\\\\").replace("'", "''")) for key, value in parameters.items()]
+
+
+def write_configuration(settings: Settings) -> None:
     """Writes postgresql.conf and pg_hba.conf."""
     postgresql = settings["postgresql"]
     own, base = (os.path.join(postgresql["data_dir"], name) for name in ["postgresql.conf", "postgresql.base.conf"])
     if not os.path.exists(base):
         os.rename(own, base)
 
-    address, port = postgresql["listen"].rsplit(":", 1)
-    parameters = {
-        **settings["bootstrap"]["dcs"]["postgresql"]["parameters"],
-        **postgresql["parameters"],
-        **{"listen_addresses": address, "port": port, "cluster_name": settings["scope"], "wal_log_hints": "on"},
-    }
-    lines = ["# Written by sdtd at each start.", "include 'postgresql.base.conf'"]
-    lines += ["{} = '{}'".format(key, str(value).replace("\\", "\\\\").replace("'", "''")) for key, value in parameters.items()]
-
-    for path, content in [(own, lines), (os.path.join(postgresql["data_dir"], "pg_hba.conf"), postgresql["pg_hba"])]:
+    for path, content in [(own, format_parameters(settings)), (os.path.join(postgresql["data_dir"], "pg_hba.conf"), postgresql["pg_hba"])]:
         with open(path + ".new", "w", encoding="utf-8") as file:
             file.write("\n".join(content) + "\n")
             file.flush()
@@ -115,7 +125,7 @@ def write_configuration(settings):
         os.replace(path + ".new", path)
 
 
-def query(postgresql, statement):
+def query(postgresql: Settings, statement: str) -> tuple[Any, ...] | None:
     """Runs a statement as the superuser, and returns its first row. Returns `None` if PostgreSQL does not answer."""
     place = {"host": postgresql["parameters"]["unix_socket_directories"], "port": postgresql["listen"].rsplit(":", 1)[1]}
     try:
@@ -127,7 +137,7 @@ def query(postgresql, statement):
         return None
 
 
-def forget_patroni(postgresql):
+def forget_patroni(postgresql: Settings) -> None:
     """Removes what Patroni has left, if it ran before. The slot of a former standby would fill the disk."""
     data = postgresql["data_dir"]
     files = [os.path.join(data, "patroni.dynamic.json"), os.path.join(os.path.dirname(data), "shared-settings.json")]
@@ -143,11 +153,12 @@ def forget_patroni(postgresql):
 class CheckHandler(http.server.BaseHTTPRequestHandler):
     """Answers as Patroni does on a primary: https://patroni.readthedocs.io/en/latest/rest_api.html"""
 
+    postgresql: Settings
     timeout = 10
 
-    def do_GET(self):
+    def do_GET(self) -> None:
         is_known = self.path.split("?")[0] in ["/primary", "/read-only", "/patroni"]
-        row = is_known and query(self.server.postgresql, "select current_setting('server_version_num')::integer")
+        row = is_known and query(self.postgresql, "select current_setting('server_version_num')::integer")
         body = json.dumps({"state": "running", "role": "primary", "server_version": row[0]} if row else {}).encode()
         with contextlib.suppress(ConnectionError):
             self.send_response(200 if row else 503)
@@ -157,5 +168,5 @@ class CheckHandler(http.server.BaseHTTPRequestHandler):
 
     do_OPTIONS = do_GET
 
-    def log_message(self, *_):
+    def log_message(self, *_: object) -> None:
         """Logs nothing: there is a check every few seconds."""

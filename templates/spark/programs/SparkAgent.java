@@ -69,7 +69,9 @@ public final class SparkAgent extends JobAgent {
             var name = nameDriverClass(run);
             var source = Files.writeString(work.resolve(name + ".java"), "public class " + name + " extends SparkJobDriver { }");
             var log = new PrintWriter(System.err, true);
-            BatchCompiler.compile(new String[] {"-11", "-proc:none", "-nowarn", source.toString()}, log, log, null);
+            // The compiled superclass comes first: the class path also has its source, in the configuration folder.
+            var classPath = CLASSES + File.pathSeparator + System.getProperty("java.class.path");
+            BatchCompiler.compile(new String[] {"-11", "-proc:none", "-nowarn", "-cp", classPath, "-d", work.toString(), source.toString()}, log, log, null);
             var script = run.kind.equals("jar") ? "" : run.readScript();
             var jar = storage.files.makeQualified(locateRunFile(run, "driver.jar"));
             storage.writeBytes(jar, buildJar(Map.of(name + ".class", Files.readAllBytes(work.resolve(name + ".class")), "script", script.getBytes(UTF_8))));

@@ -22,7 +22,6 @@ fn set_up_server(shell: &Shell, mover: &str) -> HookHost {
 
     host.write("config/tools/balancer.sh", &text);
     host.write("config/tools/run.sh", include_str!("regions.sh"));
-    host.write("config/data/tools/Balancer.class", "");
     host.write("config/data/balancer", "on\n");
     host.write("config/data/mover", mover);
     host

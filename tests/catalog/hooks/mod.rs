@@ -6,10 +6,8 @@ mod hdfs_decommission;
 mod hdfs_format;
 mod hdfs_journals;
 mod hdfs_replication;
-mod influxdb_control;
 mod kafka_migration;
 mod kafka_security;
-mod patroni_control;
 mod short_hooks;
 
 use std::path::PathBuf;

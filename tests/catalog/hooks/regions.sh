@@ -15,3 +15,4 @@ run() {
         *RegionMover*) sh "$DATA/mover" ;;
     esac
 }
+run_tool() { run "$@"; }

@@ -23,7 +23,7 @@ fn all_serve_page_with_cookie(hosts: &[&str], cookie: &str) -> bool {
 
 /// Requests the page from a host's load balancer, on a new connection. `cookie` may be empty.
 fn fetch_page(host: &str, cookie: &str) -> Option<String> {
-    get(&format!("{}:80", address(host)), "/api/version", cookie)
+    get(&format!("{}:19090", address(host)), "/api/version", cookie)
 }
 
 /// Returns the response to a GET request, or `None` if it fails or times out.

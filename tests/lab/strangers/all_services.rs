@@ -3,7 +3,7 @@
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::wait_for;
 use crate::support::harness::report_progress;
-use crate::support::lab::Lab;
+use crate::support::lab::{Lab, grafana};
 
 use super::{assert_reachable, inventory, run};
 
@@ -18,7 +18,7 @@ services:
   hbase: { masters: [pi1], regionservers: [pi2], heap: 384M, jvm: *quick }
   flink: { jobmanagers: [pi2], taskmanagers: [pi3], password: flink-password, jvm: *quick }
   spark: { masters: [pi2], workers: [pi3], password: 'spark-word, \"#1\"' }
-  zeppelin: { servers: [pi1], heap: 256M, password: 'notes-word, \"#1\"', jvm: *quick }
+  zeppelin: { servers: [pi1], heap: 256M, ports: { web: 80 }, password: 'notes-word, \"#1\"', jvm: *quick }
   haproxy: { on: [pi1] }
 ";
 
@@ -36,7 +36,7 @@ services:
     jvm: [-Dcassandra.ring_delay_ms=5000, -Dcassandra.skip_wait_for_gossip_to_settle=0]
   influxdb: { servers: [pi1], password: points-password }
   telegraf: { database: seen, topics: { points: { numbers: [n] } }, kafka_password: telegraf-password }
-  grafana: { servers: [pi1], stand_in: true }
+  grafana: { servers: [pi1], PACKAGE }
   airflow: { apis: [pi1], schedulers: [pi1], dags: ./dags }
   haproxy: { on: [pi1] }
   keepalived: { on: [pi1], address: 10.77.0.100/24, interface: host0 }
@@ -103,13 +103,14 @@ pub fn engines_refuse_strangers_and_other_sites(lab: &mut Lab) {
 }
 
 pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
-    lab.recreate_hosts_with_packages(PACKAGES);
+    lab.recreate_hosts_with_packages(&format!("{PACKAGES},{}", grafana::PACKAGES));
     let cli = Cli::new();
+    grafana::write_archive(&cli);
     let files = "mkdir site dags; echo hello >site/index.html
         umask 077; echo 'passwords: { telegraf: telegraf-password }' >lab.secrets.yaml";
     run_with_timeout(&mut cli.shell(files), 10).assert_success();
     cli.write("dags/question.py", DAG);
-    cli.write_inventory(&inventory(3, STORES));
+    cli.write_inventory(&inventory(3, &STORES.replace("PACKAGE", grafana::SETTING)));
     run(&cli, "deploy --patience 3");
     run(&cli, "security status").assert_contains(&[
         "anyone on this network can take over the floating address",
@@ -128,6 +129,13 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     assert_status(&cli, query, 401);
     assert!(
         assert_status(&cli, &format!("-u admin:points-password {query}"), 200).contains("4711")
+    );
+
+    let queries = grafana::run_queries("10.77.0.1:3000");
+    assert_eq!(
+        queries,
+        Ok((2, 0)),
+        "both data sources take Grafana's logins"
     );
 
     // With a wrong password, this client also tries the one that every Cassandra begins with.

@@ -6,6 +6,7 @@
 //! `SDTD_LAB_KEEP=1` leaves the hosts of the first failed test as they are, to be looked at.
 
 pub mod cql;
+pub mod grafana;
 pub mod inventory;
 pub mod observer;
 pub mod quorum;
@@ -184,6 +185,7 @@ impl Lab {
         let mut up = Command::new(project_path("lab/lab"));
         up.arg("up").env("SDTD_LAB_WITH", packages);
         run_with_timeout(up.stdin(Stdio::null()), 3600).assert_success();
+        self.mark_changed();
     }
 
     /// Runs a command of `lab/lab`, which must succeed.

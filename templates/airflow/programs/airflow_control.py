@@ -9,6 +9,8 @@ control.py ROLE check         logs in through the load balancer, and checks that
 control.py ROLE airflow ARG…  runs Airflow's own command line
 """
 
+from __future__ import annotations
+
 import base64
 import fcntl
 import hmac
@@ -22,80 +24,83 @@ import time
 import urllib.parse
 import urllib.request
 from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn
 
-CONFIG = Path({{ paths.config | tojson }})
-DATA = Path({{ paths.data | tojson }})
-LIBRARIES = Path({{ paths.home | tojson }}) / "lib"
-TMP = Path({{ paths.tmp | tojson }})
-DAGS = DATA / "dags"
-PASSWORDS = DATA / "passwords.json"
+if TYPE_CHECKING:
+    import psycopg
+
+Settings = dict[str, Any]
+
+CONFIG = Path(__file__).absolute().parent
 AIRFLOW = [sys.executable, "-m", "airflow"]
 # An advisory lock in PostgreSQL. Airflow's own have small numbers.
 MIGRATION_LOCK = 0x73647464
 
-# The package is read-only, and has no compiled files.
-sys.pycache_prefix = str(DATA / "pycache")
-sys.path[:0] = [str(LIBRARIES), str(CONFIG / "python")]
 
-
-def read_settings(role):
-    """Returns the content of a role's settings file."""
+def read_settings(role: str) -> Settings:
+    """Returns the content of a role's settings file and of host.json. From then on, Airflow's libraries can be imported."""
+    host = json.loads((CONFIG / "host.json").read_bytes())
+    # The package is read-only, and has no compiled files.
+    sys.pycache_prefix = os.path.join(host["data"], "pycache")
+    sys.path[:0] = [host["libraries"]]
     import yaml
 
-    return yaml.safe_load((CONFIG / f"{role}.yaml").read_text(encoding="utf-8"))
+    return {**yaml.safe_load((CONFIG / f"{role}.yaml").read_text(encoding="utf-8")), **host}
 
 
-def derive_key(settings, purpose):
+def derive_key(settings: Settings, purpose: str) -> bytes:
     """Returns a key of 64 bytes that is the same on all hosts."""
     return hmac.digest(settings["secret_key"].encode(), purpose.encode(), "sha512")
 
 
-def build_environment(settings):
+def build_environment(settings: Settings) -> dict[str, str]:
     """Returns the environment variables of Airflow's processes."""
+    data = Path(settings["data"])
     parameters = dict(settings["database"])
     user, password, name = (urllib.parse.quote(parameters.pop(key), safe="") for key in ("user", "password", "dbname"))
     database = f"{user}:{password}@/{name}?{urllib.parse.urlencode(parameters, safe=',/')}"
     config = settings["config"] | {
         "api.secret_key": derive_key(settings, "api").hex(),
         "api_auth.jwt_secret": derive_key(settings, "jwt").hex(),
-        "core.dags_folder": str(DAGS),
+        "core.dags_folder": str(data / "dags"),
         "core.fernet_key": base64.urlsafe_b64encode(derive_key(settings, "fernet")[:32]).decode(),
-        "core.simple_auth_manager_passwords_file": str(PASSWORDS),
+        "core.simple_auth_manager_passwords_file": str(data / "passwords.json"),
         "database.sql_alchemy_conn": f"postgresql+psycopg://{database}",
         "database.sql_alchemy_conn_async": f"postgresql+psycopg_async://{database}",
     }
     environment = {"AIRFLOW__" + key.replace(".", "__").upper(): value for key, value in config.items()}
     return environment | os.environ | {
         "AIRFLOW_CONN_POSTGRESQL": json.dumps(settings["connection"]),
-        "AIRFLOW_HOME": str(DATA),
+        "AIRFLOW_HOME": str(data),
         "AIRFLOW_VAR_LOAD_BALANCER": settings["load_balancer"],
-        "HOME": str(DATA),
+        "HOME": str(data),
         "MALLOC_ARENA_MAX": "2",
-        "PYTHONPATH": f"{LIBRARIES}:{CONFIG / 'python'}",
-        "PYTHONPYCACHEPREFIX": sys.pycache_prefix,
+        "PYTHONPATH": f"{settings['libraries']}:{CONFIG / 'python'}",
+        "PYTHONPYCACHEPREFIX": str(data / "pycache"),
         "PYTHONUNBUFFERED": "1",
-        "TMPDIR": str(TMP),
+        "TMPDIR": settings["tmp"],
     }
 
 
-def become_airflow(settings, arguments):
+def become_airflow(settings: Settings, arguments: list[str]) -> NoReturn:
     """Becomes Airflow's command line, in the same process."""
     os.execve(AIRFLOW[0], AIRFLOW + arguments, build_environment(settings))
 
 
-def start_role(role, settings):
+def start_role(role: str, settings: Settings) -> NoReturn:
     """Prepares the database and the role's files, and becomes the role's process."""
     if role == "api":
         # Airflow opens this file for writing, so it can't be in the configuration folder.
-        PASSWORDS.touch(mode=0o600)
-        PASSWORDS.write_text(json.dumps({"admin": settings["password"]}), encoding="utf-8")
+        passwords = Path(settings["data"], "passwords.json")
+        passwords.touch(mode=0o600)
+        passwords.write_text(json.dumps({"admin": settings["password"]}), encoding="utf-8")
     if role == "scheduler":
-        copy_dags()
+        copy_dags(Path(settings["data"]), CONFIG / "dags-source")
     prepare_database(settings)
     become_airflow(settings, settings["command"])
 
 
-def prepare_database(settings):
+def prepare_database(settings: Settings) -> None:
     """Waits until the database exists and has a primary, and migrates it if necessary."""
     import psycopg
 
@@ -108,7 +113,7 @@ def prepare_database(settings):
             time.sleep(3)
 
 
-def migrate_once(database, settings):
+def migrate_once(database: psycopg.Connection[tuple[Any, ...]], settings: Settings) -> None:
     """Creates or migrates the tables, unless that is done. One process of the cluster does it, and the others wait.
 
     A comment in the database marks the end, so the next start repeats an interrupted migration.
@@ -117,62 +122,62 @@ def migrate_once(database, settings):
 
     marker = "migrated for Airflow " + settings["version"]
     # A statement that waits for the lock would block migrations that create an index concurrently.
-    while not database.execute("select pg_try_advisory_lock(%s)", [MIGRATION_LOCK]).fetchone()[0]:
+    while database.execute("select pg_try_advisory_lock(%s)", [MIGRATION_LOCK]).fetchone() != (True,):
         time.sleep(2)
-    if database.execute("select obj_description(to_regclass('alembic_version'), 'pg_class')").fetchone()[0] == marker:
+    if database.execute("select obj_description(to_regclass('alembic_version'), 'pg_class')").fetchone() == (marker,):
         return
     if subprocess.run(AIRFLOW + ["db", "migrate"], env=build_environment(settings), check=False).returncode != 0:
         sys.exit("`airflow db migrate` failed, for the reason above; the next start tries again")
     database.execute(sql.SQL("comment on table alembic_version is {}").format(marker))
 
 
-def copy_dags():
+def copy_dags(data: Path, source_note: Path) -> None:
     """Makes the host's copy of the DAGs equal to those of the last deploy, while tasks may run.
 
     Airflow needs a path that stays. A link would not do: Airflow and Python notice a change by the time of a file, and
     all deployed files have the same time. Every file gets a new time, since a DAG may import a module that has changed.
     """
-    with open(DATA / "dags-copied", "a+", encoding="utf-8") as marker:
+    dags = data / "dags"
+    with open(data / "dags-copied", "a+", encoding="utf-8") as marker:
         fcntl.flock(marker, fcntl.LOCK_EX)
-        source = (CONFIG / "dags-source").read_text(encoding="utf-8").strip()
+        source = source_note.read_text(encoding="utf-8").strip()
         marker.seek(0)
-        if source and marker.read() == source and DAGS.is_dir():
+        if source and marker.read() == source and dags.is_dir():
             return
         marker.truncate(0)
         if source and not os.path.isdir(source):
             sys.exit(f"the DAGs are missing in {source}; run `sdtd deploy`")
         wanted = {path.relative_to(source) for path in Path(source).rglob("*") if path.is_file()} if source else set()
-        DAGS.mkdir(exist_ok=True)
-        remove_other_files(wanted)
+        dags.mkdir(exist_ok=True)
+        remove_other_files(dags, wanted)
         # All files are written first, so that the DAGs are a mixture of two versions only for a moment.
-        staged = DATA / "dags-staged"
+        staged = data / "dags-staged"
         shutil.rmtree(staged, ignore_errors=True)
         for name in wanted:
             (staged / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(Path(source, name), staged / name)
         for name in wanted:
-            (DAGS / name).parent.mkdir(parents=True, exist_ok=True)
-            (staged / name).replace(DAGS / name)
+            (dags / name).parent.mkdir(parents=True, exist_ok=True)
+            (staged / name).replace(dags / name)
         shutil.rmtree(staged, ignore_errors=True)
         # After a power cut, the marker must not be there without the files.
         os.sync()
         marker.write(source)
 
 
-def remove_other_files(wanted):
+def remove_other_files(dags: Path, wanted: set[Path]) -> None:
     """Removes all but the wanted files from the copy of the DAGs, and the folders that become empty."""
-    for path in sorted(DAGS.rglob("*"), reverse=True):
+    for path in sorted(dags.rglob("*"), reverse=True):
         if path.is_symlink() or not path.is_dir():
-            if path.relative_to(DAGS) not in wanted:
+            if path.relative_to(dags) not in wanted:
                 path.unlink()
         elif not any(path.iterdir()):
             path.rmdir()
 
 
-def check_heartbeat(settings):
+def check_heartbeat(settings: Settings) -> None:
     """Exits with 1 unless this host's DAG processor has a recent heartbeat."""
     import psycopg
-    import sdtd_host
 
     query = """
         select 1 from job where job_type = 'DagProcessorJob' and hostname = %s and state = 'running'
@@ -180,26 +185,26 @@ def check_heartbeat(settings):
     threshold = float(settings["config"]["dag_processor.health_check_threshold"])
     try:
         with psycopg.connect(**settings["database"]) as database:
-            has_heartbeat = database.execute(query, [sdtd_host.address(), threshold]).fetchone()
+            has_heartbeat = database.execute(query, [settings["address"], threshold]).fetchone()
     except psycopg.Error as error:
         sys.exit("the database does not answer: " + " ".join(str(error).split()))
     if not has_heartbeat:
         sys.exit(f"the DAG processor has had no heartbeat for {threshold:.0f} seconds")
 
 
-def ask_api(settings, path, headers, **request):
+def ask_api(settings: Settings, path: str, headers: dict[str, str], data: bytes | None = None) -> Any:
     """Returns the answer of the REST API, through the load balancer. Exits with 1 if there is none."""
     url = settings["url"] + path
     tls = ssl.create_default_context(cafile=settings["trust_file"])
     client = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))
     try:
-        with client.open(urllib.request.Request(url, headers=headers, **request), timeout=50) as answer:
+        with client.open(urllib.request.Request(url, data, headers), timeout=50) as answer:
             return json.load(answer)
     except OSError as error:
         sys.exit(f"{url}: {error}")
 
 
-def check_dags(settings):
+def check_dags(settings: Settings) -> None:
     """Logs in, and exits with 1 if a DAG file has an import error."""
     login = json.dumps({"username": "admin", "password": settings["password"]}).encode()
     token = ask_api(settings, "/auth/token", {"Content-Type": "application/json"}, data=login)["access_token"]
@@ -209,12 +214,12 @@ def check_dags(settings):
         sys.exit("correct these DAG files, and deploy again: " + "; ".join(causes))
 
 
-def main():
+def main() -> None:
     match sys.argv[1:]:
         case [role, "run"]:
             start_role(role, read_settings(role))
-        case [_, "copy-dags"]:
-            copy_dags()
+        case [role, "copy-dags"]:
+            copy_dags(Path(read_settings(role)["data"]), CONFIG / "dags-source")
         case [role, "heartbeat"]:
             check_heartbeat(read_settings(role))
         case [role, "check"]:

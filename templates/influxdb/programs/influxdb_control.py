@@ -14,6 +14,8 @@ The port has two paths, which answer 200 for yes and 503 for no:
 /version has the version of InfluxDB, which itself tells it only after a login.
 """
 
+from __future__ import annotations
+
 import http.client
 import http.server
 import json
@@ -23,6 +25,9 @@ import sys
 import threading
 import time
 import urllib.parse
+from typing import Any, NoReturn
+
+Settings = dict[str, Any]
 
 FOLDER = os.path.dirname(os.path.abspath(__file__))
 STARTING, BEHIND, CURRENT = "does not answer", "is behind another server", "is current"
@@ -34,13 +39,13 @@ class QueryError(Exception):
     """A server did not answer, or refused a statement."""
 
 
-def read_settings():
+def read_settings() -> Settings:
     """Returns the content of control.json, which can change while the server runs."""
     with open(os.path.join(FOLDER, "control.json"), encoding="utf-8") as file:
         return json.load(file)
 
 
-def query(address, statement, database="", timeout=10):
+def query(address: str, statement: str, database: str = "", timeout: float = 10) -> list[list[Any]]:
     """Runs a statement on a server. Returns the rows of all series, with times in nanoseconds."""
     parameters = {"q": statement, "db": database, "epoch": "ns", "u": "admin", "p": read_settings()["password"]}
     connection = http.client.HTTPConnection(address, timeout=timeout)
@@ -57,12 +62,12 @@ def query(address, statement, database="", timeout=10):
     return [row for series in result.get("series", []) for row in series.get("values", [])]
 
 
-def quote_name(name):
+def quote_name(name: str) -> str:
     """Returns the name of a database or measurement as InfluxQL writes it."""
     return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-def create_admin(settings):
+def create_admin(settings: Settings) -> None:
     """Creates the user `admin`. It exists without security too, so that no client is refused when logins begin."""
     password = settings["password"].replace("\\", "\\\\").replace("'", "\\'")
     try:
@@ -74,7 +79,7 @@ def create_admin(settings):
         raise
 
 
-def create_databases(settings):
+def create_databases(settings: Settings) -> None:
     """Creates the missing databases, and sets the retention of all."""
     days = settings["retention_days"]
     # InfluxDB deletes whole shards, so they must be short compared with the retention.
@@ -84,14 +89,14 @@ def create_databases(settings):
         query(settings["address"], f"ALTER RETENTION POLICY autogen ON {name} {policy}")
 
 
-def newest_time(settings, address, condition, timeout):
+def newest_time(settings: Settings, address: str, condition: str, timeout: float) -> int:
     """Returns the time of a server's newest point from Telegraf that meets a condition; 0 if there is no such point."""
     measurements = ", ".join(map(quote_name, settings["compared_measurements"]))
     statement = f"SELECT * FROM {measurements} WHERE {condition} ORDER BY time DESC LIMIT 1"
     return max((row[0] for row in query(address, statement, settings["compared_database"], timeout)), default=0)
 
 
-def newest_time_of_peers(settings):
+def newest_time_of_peers(settings: Settings) -> int:
     """Returns the time of the newest point of the last day on the other servers that answer; 0 if they have no such point."""
     newest = 0
     for peer in settings["peers"] if settings["compared_measurements"] else []:
@@ -102,7 +107,7 @@ def newest_time_of_peers(settings):
     return newest
 
 
-def next_state(settings, state):
+def next_state(settings: Settings, state: str) -> str:
     """Compares this server with the others, which takes some seconds. Returns its new state."""
     target = newest_time_of_peers(settings)
     time.sleep(ALLOWED_DELAY[state])
@@ -127,16 +132,17 @@ class StateServer(socketserver.ThreadingTCPServer):
     request_queue_size = 64
     state = STARTING
 
-    def handle_error(self, request, client_address):
+    def handle_error(self, request: object, client_address: object) -> None:
         """Ignores connections that the load balancer resets after a check."""
 
 
 class StateHandler(http.server.BaseHTTPRequestHandler):
     """Answers `/started`, `/current` and `/version`."""
 
+    server: StateServer
     timeout = 5
 
-    def do_GET(self):
+    def do_GET(self) -> None:
         state = self.server.state
         holds = state == CURRENT if self.path == "/current" else state != STARTING
         text = f"the server {state}"
@@ -146,11 +152,11 @@ class StateHandler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(f"{text}\n".encode())
 
-    def log_message(self, *arguments):
+    def log_message(self, *arguments: object) -> None:
         """Keeps the checks out of the log."""
 
 
-def watch_server(listener):
+def watch_server(listener: StateServer) -> NoReturn:
     """Keeps the state of the listener up to date, forever."""
     while True:
         state = next_state(read_settings(), listener.state)
@@ -159,7 +165,7 @@ def watch_server(listener):
         listener.state = state
 
 
-def run_server(state_address):
+def run_server(state_address: str) -> NoReturn:
     """Becomes InfluxDB, in the same process, so that signals reach it. A child process answers for its state."""
     host, port = state_address.rsplit(":", 1)
     listener = StateServer((host, int(port)), StateHandler)
@@ -175,7 +181,7 @@ def run_server(state_address):
     os._exit(0)
 
 
-def main():
+def main() -> None:
     if len(sys.argv) == 3 and sys.argv[1] == "run":
         run_server(sys.argv[2])
     elif sys.argv[1:] == ["create-databases"]:

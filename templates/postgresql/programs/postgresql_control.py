@@ -12,6 +12,8 @@ control.py check-settings    fails if PostgreSQL has rejected a setting, or runs
 control.py check             writes a row to the primary, reads it from a standby, and checks that a standby could take over
 """
 
+from __future__ import annotations
+
 import base64
 import copy
 import json
@@ -24,6 +26,17 @@ import time
 import urllib.error
 import urllib.request
 import uuid
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+# These come with Patroni.
+import psycopg2
+import yaml
+from psycopg2 import sql
+from psycopg2.extensions import cursor as Cursor
+from psycopg2.extensions import encrypt_password
+
+Settings = dict[str, Any]
 
 # Patroni reads all YAML files in this folder as one.
 SETTINGS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "patroni")
@@ -37,15 +50,13 @@ DRAFT_DATABASE = "sdtd.draft"
 SCRIPT_FAILED = 3
 
 
-def read_settings(name):
+def read_settings(name: str) -> Settings:
     """Returns the content of one of Patroni's files."""
-    import yaml  # it comes with Patroni
-
     with open(os.path.join(SETTINGS, name), encoding="utf-8") as file:
         return yaml.safe_load(file)
 
 
-def merge_settings(server):
+def merge_settings(server: Settings) -> tuple[Settings, list[Settings]]:
     """Returns the content of Patroni's files as one, and the two maps with PostgreSQL's parameters in it."""
     merged, more = copy.deepcopy(server), read_settings("parameters.yaml")
     merged["bootstrap"] = more["bootstrap"]
@@ -53,12 +64,12 @@ def merge_settings(server):
     return merged, list_parameter_maps(merged)
 
 
-def list_parameter_maps(settings):
+def list_parameter_maps(settings: Settings) -> list[Settings]:
     """Returns the parameters that all servers share, and those of this one."""
     return [settings["bootstrap"]["dcs"]["postgresql"]["parameters"], settings["postgresql"]["parameters"]]
 
 
-def find_rejection(server, key, value):
+def find_rejection(server: Settings, key: str, value: object) -> str | None:
     """Returns why PostgreSQL would not start with a parameter; nothing if it would."""
     programs = server["postgresql"]["bin_dir"]
     if key.endswith("_preload_libraries"):
@@ -71,17 +82,26 @@ def find_rejection(server, key, value):
     # With -C it only reads its settings.
     options = ["-D", os.path.dirname(server["postgresql"]["pgpass"]), "--config-file=/dev/null", "-c", f"{key}={value}"]
     result = subprocess.run([programs + "/postgres", "-C", "port", *options], capture_output=True, text=True)
-    return result.returncode and " ".join(re.sub(r"(?m)^.*?(FATAL|DETAIL|HINT|LOG): +", "", result.stderr).split())
+    return " ".join(re.sub(r"(?m)^.*?(FATAL|DETAIL|HINT|LOG): +", "", result.stderr).split()) if result.returncode else None
 
 
-def write_accepted_settings(server):
+def drop_rejected(parameters: Settings, earlier: Settings, reject: Callable[[str, object], str | None]) -> None:
+    """Gives each rejected parameter its earlier value, or removes it if that is rejected too."""
+    for key, value in list(parameters.items()):
+        rejection = reject(key, value)
+        if rejection:
+            print(f"ERROR: the setting {key} is not used: {rejection}", flush=True)
+            del parameters[key]
+            if key in earlier and not reject(key, earlier[key]):
+                parameters[key] = earlier[key]
+
+
+def write_accepted_settings(server: Settings) -> tuple[str, Settings]:
     """Writes the file from which Patroni runs, and returns its path and content.
 
     A parameter that PostgreSQL rejects keeps its earlier value there. So the server starts, also after a power cut,
     and `check-settings` names the parameter.
     """
-    import yaml  # it comes with Patroni
-
     path = os.path.join(os.path.dirname(server["postgresql"]["pgpass"]), "patroni.yaml")
     settings, maps = merge_settings(server)
     try:
@@ -91,13 +111,7 @@ def write_accepted_settings(server):
         earlier_maps = [{}, {}]
 
     for parameters, earlier in zip(maps, earlier_maps):
-        for key, value in list(parameters.items()):
-            rejection = find_rejection(server, key, value)
-            if rejection:
-                print(f"ERROR: the setting {key} is not used: {rejection}", flush=True)
-                del parameters[key]
-                if key in earlier and not find_rejection(server, key, earlier[key]):
-                    parameters[key] = earlier[key]
+        drop_rejected(parameters, earlier, lambda key, value: find_rejection(server, key, value))
 
     with open(os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
         yaml.safe_dump(settings, file)
@@ -107,7 +121,7 @@ def write_accepted_settings(server):
     return path, settings
 
 
-def start_patroni(server):
+def start_patroni(server: Settings) -> NoReturn:
     """Becomes Patroni, in the same process."""
     path, settings = write_accepted_settings(server)
     if "zookeeper" not in server:
@@ -123,7 +137,7 @@ def start_patroni(server):
     os.execvp("patroni", ["patroni", path])
 
 
-def reload_settings(server):
+def reload_settings(server: Settings) -> None:
     """Applies changed settings that need no restart."""
     settings = write_accepted_settings(server)[1]
     if "zookeeper" not in server:
@@ -137,7 +151,7 @@ def reload_settings(server):
         sys.exit("Patroni did not reload its settings: " + answer)
 
 
-def apply_shared_settings(server):
+def apply_shared_settings(server: Settings) -> bool:
     """Writes the settings that all servers share to ZooKeeper, if they have changed. Returns whether they are there.
 
     Patroni takes them from there. It reads `bootstrap:` in its files only when it creates the database.
@@ -157,7 +171,7 @@ def apply_shared_settings(server):
     return True
 
 
-def write_to_zookeeper(cluster, settings):
+def write_to_zookeeper(cluster: str, settings: str) -> bool:
     """Merges settings into those in ZooKeeper. Returns whether that succeeded."""
     edit = ["edit-config", "--quiet", "--force", "--apply", "-", cluster]
     command = ["timeout", "60", "patronictl", "-c", SETTINGS, *edit]
@@ -172,7 +186,7 @@ def write_to_zookeeper(cluster, settings):
     return False
 
 
-def set_znode_acls(server):
+def set_znode_acls(server: Settings) -> None:
     """Gives the existing nodes in ZooKeeper the ACL that Patroni gives new ones."""
     from kazoo.client import KazooClient  # Patroni uses it too
     from kazoo.exceptions import NoNodeError
@@ -194,7 +208,7 @@ def set_znode_acls(server):
     client.stop()
 
 
-def hand_over_primary(server):
+def hand_over_primary(server: Settings) -> None:
     """Makes a standby the primary, if this server is the primary. Fails if no standby can take over within a minute."""
     if not os.environ.get("SDTD_PEERS"):
         return  # a single server
@@ -209,7 +223,7 @@ def hand_over_primary(server):
         time.sleep(2)
 
 
-def ask_patroni(server, method, path, content=""):
+def ask_patroni(server: Settings, method: str, path: str, content: Settings | None = None) -> tuple[int, str]:
     """Sends a request to this server's Patroni. Returns the status, which is 0 if there is no answer, and the text."""
     api = server["restapi"]
     request = urllib.request.Request("http://" + api["connect_address"] + path, method=method)
@@ -228,10 +242,8 @@ def ask_patroni(server, method, path, content=""):
         return 0, str(error)
 
 
-def connect(server, role, database="postgres", host=None):
+def connect(server: Settings, role: str, database: str = "postgres", host: str | None = None) -> Cursor:
     """Returns a cursor of the superuser on a server with this role, such as `primary`. Only `host` is asked, if given."""
-    import psycopg2  # it comes with Patroni
-
     login = server["postgresql"]["authentication"]["superuser"]
     connection = psycopg2.connect(
         host=host or ",".join([os.environ["SDTD_ADDRESS"], *os.environ.get("SDTD_PEERS", "").split()]),
@@ -249,13 +261,11 @@ def connect(server, role, database="postgres", host=None):
     return connection.cursor()
 
 
-def create_databases(server):
+def create_databases(server: Settings) -> None:
     """Creates the missing databases of databases.json and their owners. It never drops anything.
 
     Standbys do this too, on the primary: in a rolling restart, no server is the primary just after its start.
     """
-    import psycopg2  # it comes with Patroni
-
     with open(os.path.join(SETTINGS, "databases.json"), encoding="utf-8") as file:
         wanted = json.load(file)
     try:
@@ -285,14 +295,14 @@ def create_databases(server):
         sys.exit("the databases could not be created: " + " ".join(str(error).split()))
 
 
-def set_up_database(server, primary, name, wanted):
+def set_up_database(server: Settings, primary: Cursor, name: str, wanted: Settings) -> None:
     """Gives a database of `databases:` its extensions, and creates it first if it is missing.
 
     A new one gets its name last, so that a failed or interrupted first SQL file leaves nothing behind that looks complete.
     """
     primary.execute("select pg_get_userbyid(datdba) from pg_database where datname = %s", (name,))
-    if primary.rowcount:
-        (owner,) = primary.fetchone()
+    if row := primary.fetchone():
+        (owner,) = row
         if owner != wanted["owner"]:
             give_up(name, "it belongs to `{0}`, and sdtd does not hand tables over: write `owner: {0}`".format(owner))
         create_extensions(server, primary, name, name, wanted["extensions"])
@@ -311,10 +321,8 @@ def set_up_database(server, primary, name, wanted):
         primary.execute(drop_draft)
 
 
-def create_extensions(server, primary, database, name, extensions):
+def create_extensions(server: Settings, primary: Cursor, database: str, name: str, extensions: list[str]) -> None:
     """Creates extensions as the superuser, which most of them need. `name` is the database's name for people."""
-    import psycopg2  # it comes with Patroni
-
     if not extensions:
         return
     # A standby may not have a new database yet, and libpq would not go on to the next server.
@@ -331,7 +339,7 @@ def create_extensions(server, primary, database, name, extensions):
         cursor.connection.close()
 
 
-def run_first_file(server, primary, name, wanted):
+def run_first_file(server: Settings, primary: Cursor, name: str, wanted: Settings) -> None:
     """Runs a database's `init` in the draft, as its owner. psql also understands what pg_dump writes."""
     place = primary.connection.info
     psql = [os.path.join(server["postgresql"]["bin_dir"], "psql"), "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", "--file=-"]
@@ -347,37 +355,33 @@ def run_first_file(server, primary, name, wanted):
         sys.exit("database `%s`: its `init` could not be run: %s" % (name, " ".join(errors.split())))
 
 
-def give_up(database, cause):
+def give_up(database: str, cause: str) -> NoReturn:
     """Exits with the code that tells sdtd not to ask again."""
     print("database `%s`: %s" % (database, cause), file=sys.stderr)
     sys.exit(2)
 
 
-def create_user(primary, name, password):
+def create_user(primary: Cursor, name: str, password: str) -> None:
     """Creates a user, or sets its password again. A user of this name that somebody else created stays as it is."""
-    from psycopg2.extensions import encrypt_password
-
     # The server's log can show statements, so they contain only the hash.
     hashed = encrypt_password(password, name, primary, "scram-sha-256")
     primary.execute("select shobj_description(oid, 'pg_authid') from pg_roles where rolname = %s", (name,))
     if primary.rowcount == 0:
         statements = "create role {0} login password %s; comment on role {0} is %s"
         primary.execute(with_names(statements, name), (hashed, MANAGED_USER))
-    elif primary.fetchone()[0] == MANAGED_USER:
+    elif primary.fetchone() == (MANAGED_USER,):
         primary.execute(with_names("alter role {0} password %s", name), (hashed,))
 
 
-def allow_replication(primary, name):
+def allow_replication(primary: Cursor, name: str) -> None:
     """Lets one of this script's users read the changes of its databases, as `wal_level: logical` is meant for."""
     primary.execute("select shobj_description(oid, 'pg_authid'), rolreplication from pg_roles where rolname = %s", (name,))
     if primary.fetchone() == (MANAGED_USER, False):
         primary.execute(with_names("alter role {0} replication", name))
 
 
-def drop_users(server):
+def drop_users(server: Settings) -> None:
     """Drops the users in $SDTD_PATHS, each with the database of its name. Users that somebody else created stay."""
-    import psycopg2  # it comes with Patroni
-
     try:
         primary = connect(server, "primary")
         for name in os.environ["SDTD_PATHS"].splitlines():
@@ -393,7 +397,7 @@ def drop_users(server):
         sys.exit("the users could not be dropped: " + " ".join(str(error).split()))
 
 
-def allow_reading(database, owner, reader):
+def allow_reading(database: Cursor, owner: str, reader: str) -> None:
     """Lets a user read the tables in the schema `public` of a database, and all that its owner creates later."""
     statements = """
         grant select on all tables in schema public to {1};
@@ -403,17 +407,13 @@ def allow_reading(database, owner, reader):
     database.execute(with_names(statements, owner, reader))
 
 
-def with_names(statement, *names):
+def with_names(statement: str, *names: str) -> sql.Composed:
     """Returns a statement with these names, quoted, in place of `{0}` and `{1}`."""
-    from psycopg2 import sql
-
     return sql.SQL(statement).format(*map(sql.Identifier, names))
 
 
-def check_settings(server):
+def check_settings(server: Settings) -> None:
     """Reads the parameters back from this server, and fails with those that it does not run with."""
-    import psycopg2  # it comes with Patroni
-
     shared, own = merge_settings(server)[1]
     try:
         socket = dict(host=own["unix_socket_directories"], port=os.environ["SDTD_PORT_SQL"])
@@ -443,11 +443,9 @@ def check_settings(server):
     print("all settings are in effect")
 
 
-def check_replication(server):
+def check_replication(server: Settings) -> None:
     """Writes a row to the primary, and reads it from a standby, or from the primary if there is no standby."""
-    import psycopg2  # it comes with Patroni
-
-    def has_row(cursor):
+    def has_row(cursor: Cursor) -> bool:
         try:
             cursor.execute("select 1 from sdtd_check where key = %s", (key,))
         except psycopg2.ProgrammingError:
@@ -473,7 +471,7 @@ def check_replication(server):
     print("a row written and read")
 
 
-def can_fail_over(server):
+def can_fail_over(server: Settings) -> bool:
     """Whether Patroni would promote a standby. In synchronous mode that must be one for which commits wait."""
     if not read_settings("parameters.yaml")["bootstrap"]["dcs"]["synchronous_mode"]:
         return True
@@ -481,7 +479,7 @@ def can_fail_over(server):
     return status == 200 and any(member["role"] == "sync_standby" for member in json.loads(answer)["members"])
 
 
-def become_postgres(server):
+def become_postgres(server: Settings) -> None:
     """Changes to the user `postgres`. Services on local hosts run as root if sdtd does, and PostgreSQL refuses that."""
     user = pwd.getpwnam("postgres")
     postgresql = server["postgresql"]
@@ -510,9 +508,11 @@ COMMANDS = {
 }
 
 
-def main():
+def main() -> None:
     if len(sys.argv) != 2 or sys.argv[1] not in COMMANDS:
         sys.exit("usage: control.py " + " | ".join(COMMANDS))
+    # Importing standalone.py must not write to the configuration folder.
+    sys.dont_write_bytecode = True
     server = read_settings("server.yaml")
     if os.getuid() == 0:
         become_postgres(server)

@@ -1,4 +1,4 @@
-about: the stand-in with security, on a host without a load balancer
+about: a server with security, on a host without a load balancer
 host: pi2
 inventory: |
   cluster: sensors
@@ -9,7 +9,7 @@ inventory: |
     postgresql: { servers: [pi1] }
     influxdb: { servers: [pi1], databases: [rooms] }
     haproxy: { on: [pi1] }
-    grafana: { servers: [pi2], stand_in: true }
+    grafana: { servers: [pi2] }
 expect:
   grafana.ini: ["host = pi1.local:5000", "ssl_mode = verify-ca"]
   datasources/sdtd.yaml: ['    url: "https://pi1.local:8186"', "      sslmode: verify-ca"]

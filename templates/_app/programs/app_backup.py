@@ -5,6 +5,8 @@
 The dump is a tar file. The app goes on meanwhile, so an SQLite database is copied by SQLite, as it was at one moment.
 """
 
+from __future__ import annotations
+
 import contextlib
 import ctypes
 import hashlib
@@ -17,35 +19,34 @@ import sys
 import tarfile
 import tempfile
 import urllib.parse
+from collections.abc import Callable, Iterator
+from typing import BinaryIO
 
-with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "instance.json"), encoding="utf-8") as settings:
-    DATA = json.load(settings)["data"]
-# The folder may be a link to another disk.
-FILES = os.path.realpath(os.path.join(DATA, "files"))
-STAGED = FILES + ".staged"
+from backup_report import RecordSum, report
+
 SQLITE_HEADER = b"SQLite format 3\0"
 # Of renameat2(2).
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
 
 
-def warn(text):
+def warn(text: str) -> None:
     """Tells sdtd of something that the dump leaves out."""
-    print("@warning", ascii(text)[1:-1], file=sys.stderr)
+    report("warning", ascii(text)[1:-1])
 
 
 class FixedSizeReader:
     """Reads a file as if it kept its size, and hashes what it reads."""
 
-    def __init__(self, file, content_hash):
+    def __init__(self, file: BinaryIO, content_hash: hashlib._Hash) -> None:
         self.file, self.content_hash = file, content_hash
 
-    def read(self, size):
+    def read(self, size: int = 0, /) -> bytes:
         chunk = self.file.read(size).ljust(size, b"\0")
         self.content_hash.update(chunk)
         return chunk
 
 
-def is_database(path):
+def is_database(path: str) -> bool:
     """Whether a path is a file of SQLite."""
     if os.path.islink(path) or not os.path.isfile(path):
         return False
@@ -53,7 +54,7 @@ def is_database(path):
         return file.read(len(SQLITE_HEADER)) == SQLITE_HEADER
 
 
-def list_paths(folder):
+def list_paths(folder: str) -> Iterator[str]:
     """Yields everything below a folder, parents first, without the journals of SQLite's databases."""
     for name in sorted(os.listdir(folder)) if os.path.isdir(folder) else []:
         path = os.path.join(folder, name)
@@ -65,9 +66,9 @@ def list_paths(folder):
             yield from list_paths(path)
 
 
-def add_database(archive, path, entry, content_hash):
+def add_database(archive: tarfile.TarFile, path: str, entry: tarfile.TarInfo, content_hash: hashlib._Hash) -> None:
     """Adds a copy of an SQLite database."""
-    with tempfile.NamedTemporaryFile(dir=os.path.join(DATA, "tmp")) as copy:
+    with tempfile.NamedTemporaryFile() as copy:
         source = sqlite3.connect("file:%s?mode=rw" % urllib.parse.quote(os.fsencode(path)), uri=True, timeout=60)
         with contextlib.closing(source), contextlib.closing(sqlite3.connect(copy.name)) as target:
             # A copy would wait for ever for a lock that this gives up.
@@ -82,7 +83,7 @@ def add_database(archive, path, entry, content_hash):
         archive.addfile(entry, copy)
 
 
-def warn_of_lost_traits(path, name, status):
+def warn_of_lost_traits(path: str, name: str, status: os.stat_result) -> None:
     """Tells sdtd what a file will not have after a restore."""
     if stat.S_ISREG(status.st_mode) and status.st_nlink > 1:
         warn(f"{name} is a hard link, and comes back as a copy")
@@ -93,7 +94,7 @@ def warn_of_lost_traits(path, name, status):
             warn(f"the extended attributes of {name} are left out")
 
 
-def add_path(archive, root, path):
+def add_path(archive: tarfile.TarFile, root: str, path: str) -> bytes | None:
     """Adds a file, folder or link to the archive, and returns its digest; nothing if it is of another kind."""
     before = os.lstat(path)
     entry = tarfile.TarInfo(os.path.relpath(path, root))
@@ -126,62 +127,78 @@ def add_path(archive, root, path):
     return content_hash.digest()
 
 
-def dump(root, output):
+def dump(root: str, output: BinaryIO) -> None:
     """Writes a folder as a tar file, and reports its entries."""
-    count = total = 0
+    entries = RecordSum()
     with tarfile.open(fileobj=output, mode="w|") as archive:
         for path in list_paths(root):
             with contextlib.suppress(FileNotFoundError):  # the app has deleted it meanwhile
                 digest = add_path(archive, root, path)
                 if digest:
-                    count, total = count + 1, total + int.from_bytes(digest[:8], "big")
+                    entries.add(digest)
     output.flush()
-    print(f"@count {count}:{total % 2**64:x} files", file=sys.stderr)
+    report("count", entries, "files")
 
 
-def stage():
-    """Unpacks the dump on the standard input beside the folder, and reports what has arrived."""
-    discard()
-    os.makedirs(FILES, exist_ok=True)
-    os.mkdir(STAGED)
-    shutil.copymode(FILES, STAGED)
-    with tarfile.open(fileobj=sys.stdin.buffer, mode="r|") as archive:
+def staged_path(folder: str) -> str:
+    """Returns the folder into which a dump is unpacked, and which has the earlier files after a swap."""
+    return folder + ".staged"
+
+
+def stage(folder: str, source: BinaryIO) -> None:
+    """Unpacks a dump beside the folder, and reports what has arrived."""
+    staged = staged_path(folder)
+    discard(folder)
+    os.makedirs(folder, exist_ok=True)
+    os.mkdir(staged)
+    shutil.copymode(folder, staged)
+    with tarfile.open(fileobj=source, mode="r|") as archive:
         # The usual filter would change permissions, and refuse links that lead out of the folder.
         archive.extraction_filter = lambda entry, _: entry
-        archive.extractall(STAGED, numeric_owner=True)
-    sys.stdin.buffer.read()
+        archive.extractall(staged, numeric_owner=True)
+    source.read()
     with open(os.devnull, "wb") as nowhere:
-        dump(STAGED, nowhere)
-    print("@staged", file=sys.stderr)
+        dump(staged, nowhere)
+    report("staged")
 
 
-def swap():
+def swap(folder: str) -> None:
     """Exchanges the staged folder and the app's, in one step."""
     os.sync()
     library = ctypes.CDLL(None, use_errno=True)
-    if library.renameat2(AT_FDCWD, os.fsencode(STAGED), AT_FDCWD, os.fsencode(FILES), RENAME_EXCHANGE) != 0:
-        sys.exit(f"{FILES} can't be exchanged: {os.strerror(ctypes.get_errno())}")
+    if library.renameat2(AT_FDCWD, os.fsencode(staged_path(folder)), AT_FDCWD, os.fsencode(folder), RENAME_EXCHANGE) != 0:
+        sys.exit(f"{folder} can't be exchanged: {os.strerror(ctypes.get_errno())}")
 
 
-def discard():
+def discard(folder: str) -> None:
     """Deletes the folder that was staged, or put aside."""
-    if os.path.exists(STAGED):
+    staged = staged_path(folder)
+    if os.path.exists(staged):
         # Nothing can be deleted in a folder that is read-only.
-        for folder, _, _ in os.walk(STAGED):
-            os.chmod(folder, 0o700)
-        shutil.rmtree(STAGED)
+        for directory, _, _ in os.walk(staged):
+            os.chmod(directory, 0o700)
+        shutil.rmtree(staged)
 
 
-ACTIONS = {
-    "dump": lambda: dump(FILES, sys.stdout.buffer),
-    "count": lambda: print("@count", sum(1 for _ in list_paths(FILES)), "files", file=sys.stderr),
-    "stage": stage,
+ACTIONS: dict[str, Callable[[str], None]] = {
+    "dump": lambda folder: dump(folder, sys.stdout.buffer),
+    "count": lambda folder: report("count", sum(1 for _ in list_paths(folder)), "files"),
+    "stage": lambda folder: stage(folder, sys.stdin.buffer),
     "swap": swap,
     "discard": discard,
 }
 
-if __name__ == "__main__":
+
+def main() -> None:
+    with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "instance.json"), encoding="utf-8") as file:
+        data = json.load(file)["data"]
+    tempfile.tempdir = os.path.join(data, "tmp")
     try:
-        ACTIONS[sys.argv[1]]()
+        # The folder may be a link to another disk.
+        ACTIONS[sys.argv[1]](os.path.realpath(os.path.join(data, "files")))
     except (OSError, tarfile.TarError) as error:
         sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main()

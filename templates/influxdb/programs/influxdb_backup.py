@@ -6,7 +6,10 @@ The dump has lines of JSON: one for a database with its retention policies, then
 continuous queries. The counts are the values of each field, as `SELECT count(*)` gives them.
 """
 
+from __future__ import annotations
+
 import collections
+import functools
 import hashlib
 import http.client
 import json
@@ -14,10 +17,18 @@ import os
 import sys
 import time
 import urllib.parse
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
 
-with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "control.json"), encoding="utf-8") as settings:
-    SETTINGS = json.load(settings)
-ADDRESS = SETTINGS["address"]
+from backup_report import RecordSum, report
+
+# A line of the dump with points: `measurement` (database, policy and name), `tags`, `fields` (name and type) and `rows`.
+Chunk = dict[str, Any]
+# The time in nanoseconds, and a value or `None` for each field.
+Row = list[Any]
+# The duration, the shard duration and whether it is the default, by the name of each retention policy.
+Policies = dict[str, list[Any]]
+
 # Without a condition, a query can leave out points of the future.
 ALL_TIMES = "WHERE time <= 9223372036854775806"
 # A field can have another type in each shard. A query returns the first of these.
@@ -29,19 +40,26 @@ EXPIRY_MARGIN = 60
 STAGED = "sdtd_staged_"
 
 
-def send_request(path, parameters, body=None):
+@functools.cache
+def read_settings() -> dict[str, str]:
+    """Returns the server's `address`, and the `password` of its administrator."""
+    with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "control.json"), encoding="utf-8") as file:
+        return json.load(file)
+
+
+def send_request(path: str, parameters: Mapping[str, object], body: bytes | None = None) -> http.client.HTTPResponse:
     """Returns the response to a request; ends the program if that is refused."""
-    connection = http.client.HTTPConnection(ADDRESS, timeout=1800)
-    connection.request("POST", path + "?" + urllib.parse.urlencode(dict(parameters, u="admin", p=SETTINGS["password"])), body)
+    connection = http.client.HTTPConnection(read_settings()["address"], timeout=1800)
+    connection.request("POST", path + "?" + urllib.parse.urlencode(dict(parameters, u="admin", p=read_settings()["password"])), body)
     response = connection.getresponse()
     if response.status >= 300:
         sys.exit("InfluxDB refused a request: " + response.read().decode().strip())
     return response
 
 
-def query_series(statement, database=""):
+def query_series(statement: str, database: str = "") -> Iterator[dict[str, Any]]:
     """Runs a statement, and yields its series in chunks, with times in nanoseconds."""
-    result = {"partial": True}
+    result: dict[str, Any] = {"partial": True}
     for line in send_request("/query", {"q": statement, "db": database, "epoch": "ns", "chunked": "true", "chunk_size": 2000}):
         answer = json.loads(line)
         result = answer.get("results", [answer])[0]
@@ -52,35 +70,35 @@ def query_series(statement, database=""):
         sys.exit(f"the answer to `{statement}` is not complete")
 
 
-def query_rows(statement, database=""):
+def query_rows(statement: str, database: str = "") -> list[Row]:
     """Runs a statement, and returns the rows of all series."""
     return [row for series in query_series(statement, database) for row in series.get("values", [])]
 
 
-def escape(text, signs):
+def escape(text: str, signs: str) -> str:
     """Returns a text with a backslash before each of these signs."""
     for sign in signs:
         text = text.replace(sign, "\\" + sign)
     return text
 
 
-def quote(*names):
+def quote(*names: str) -> str:
     """Returns names as InfluxQL writes them, with dots between them."""
     return ".".join('"' + escape(name, '\\"') + '"' for name in names)
 
 
-def list_databases():
+def list_databases() -> list[str]:
     """Returns the names of all databases, except that of the server's own statistics."""
     return [name for name, in query_rows("SHOW DATABASES") if name != "_internal" and not name.startswith(STAGED)]
 
 
-def read_policies(database):
-    """Returns the duration, the shard duration and whether it is the default, by the name of each retention policy."""
+def read_policies(database: str) -> Policies:
+    """Returns the retention policies of a database."""
     rows = query_rows("SHOW RETENTION POLICIES ON " + quote(database))
     return {name: [duration, shard_duration, is_default] for name, duration, shard_duration, _, is_default in rows}
 
 
-def list_measurements(database):
+def list_measurements(database: str) -> Iterator[tuple[str, str, dict[str, list[str]]]]:
     """Yields the retention policy and the name of each measurement, with the types of each of its fields."""
     names = query_rows("SHOW MEASUREMENTS", database)
     for policy in read_policies(database):
@@ -95,37 +113,37 @@ def list_measurements(database):
 class FieldSums:
     """The number of values of each field, and the sum of their hashes."""
 
-    def __init__(self):
-        self.counts, self.digests = collections.Counter(), collections.Counter()
+    def __init__(self) -> None:
+        self.sums: dict[str, RecordSum] = collections.defaultdict(RecordSum)
 
-    def add(self, chunk, rows):
+    def add(self, chunk: Chunk, rows: list[Row]) -> None:
         """Adds the values in these rows of a chunk."""
         tags = json.dumps({key: value for key, value in chunk["tags"].items() if value}, sort_keys=True)
         for column, (field, _) in enumerate(chunk["fields"], start=1):
-            name = ".".join([*chunk["measurement"], field])
-            points = [f"{tags} {row[0]} {row[column]!r}".encode() for row in rows if row[column] is not None]
-            self.counts[name] += len(points)
-            self.digests[name] += sum(int.from_bytes(hashlib.sha256(point).digest()[:8], "big") for point in points)
+            field_sum = self.sums[".".join([*chunk["measurement"], field])]
+            for row in rows:
+                if row[column] is not None:
+                    field_sum.add(hashlib.sha256(f"{tags} {row[0]} {row[column]!r}".encode()).digest())
 
-    def report(self, keyword):
+    def report(self, keyword: str) -> None:
         """Tells sdtd the sums."""
-        for name, count in self.counts.items():
-            print(keyword, f"{count}:{self.digests[name] % 2**64:x}", name, file=sys.stderr)
+        for name, field_sum in self.sums.items():
+            report(keyword, field_sum, name)
 
 
-def read_chunks(database, own_name):
+def read_chunks(database: str, own_name: str) -> Iterator[Chunk]:
     """Yields the points of a database in chunks, as those of a database with the name `own_name`."""
     for policy, name, types in list_measurements(database):
         fields = [(field, min(found, key=FIELD_TYPES.index)) for field, found in types.items()]
         for field, field_type in fields:
             if len(set(types[field])) > 1:
-                print(f"@warning {database}.{name}.{field} has several types; it is saved as {field_type}", file=sys.stderr)
+                report("warning", f"{database}.{name}.{field} has several types; it is saved as {field_type}")
         columns = ", ".join(quote(field) + "::field" for field, _ in fields)
         for series in query_series(f"SELECT {columns} FROM {quote(policy, name)} {ALL_TIMES} GROUP BY *", database):
             yield {"measurement": [own_name, policy, name], "tags": series.get("tags", {}), "fields": fields, "rows": series["values"]}
 
 
-def dump():
+def dump() -> None:
     """Writes all databases to the standard output."""
     sums = FieldSums()
     for database in list_databases():
@@ -137,10 +155,10 @@ def dump():
         for _, statement in series.get("values", []):
             print(json.dumps({"statement": statement}))
     sys.stdout.flush()
-    sums.report("@count")
+    sums.report("count")
 
 
-def replace_database(own_name, database, policies):
+def replace_database(own_name: str, database: str, policies: Policies) -> dict[str, int]:
     """Creates the database `own_name` again, empty, under the name `database`.
 
     Returns the seconds for which each policy keeps points; 0 is forever. Policies that it has now keep their
@@ -160,20 +178,20 @@ def replace_database(own_name, database, policies):
     return {name: parse_seconds(policy[0]) for name, policy in policies.items()}
 
 
-def parse_seconds(duration):
+def parse_seconds(duration: str) -> int:
     """Returns the seconds of a duration such as `168h0m0s` or `0s`."""
     parts = duration.rstrip("s").replace("h", "m").split("m")
     return sum(int(float(part)) * 60**place for place, part in enumerate(reversed(parts)))
 
 
-def format_value(value, field_type):
+def format_value(value: object, field_type: str) -> str:
     """Returns a value as the line protocol writes it."""
     if field_type == "string":
-        return '"' + escape(value, '\\"') + '"'
+        return '"' + escape(str(value), '\\"') + '"'
     return str(value) + {"integer": "i", "unsigned": "u"}.get(field_type, "")
 
 
-def format_points(chunk, rows):
+def format_points(chunk: Chunk, rows: list[Row]) -> Iterator[str]:
     """Yields these rows of a chunk in the line protocol."""
     tags = "".join(f",{escape(key, ',= ')}={escape(value, ',= ')}" for key, value in chunk["tags"].items() if value)
     series = escape(chunk["measurement"][2], ", ") + tags
@@ -184,16 +202,19 @@ def format_points(chunk, rows):
             yield f"{series} {','.join(pairs)} {moment}"
 
 
-def write_points(target, lines):
+def write_points(target: tuple[str, str], lines: list[str]) -> None:
     """Writes lines to a database and retention policy, and empties the list."""
     if lines:
         send_request("/write", {"db": target[0], "rp": target[1]}, "\n".join(lines).encode()).read()
         lines.clear()
 
 
-def load_dump(is_trial):
+def load_dump(is_trial: bool) -> dict[str, str]:
     """Loads the dump on the standard input, and returns the name under which each of its databases was created."""
-    expired, names, retention, target, lines = FieldSums(), {}, {}, None, []
+    expired, target = FieldSums(), ("", "")
+    names: dict[str, str] = {}
+    retention: dict[str, int] = {}
+    lines: list[str] = []
     for entry in map(json.loads, sys.stdin):
         if "database" in entry:
             write_points(target, lines)
@@ -215,43 +236,50 @@ def load_dump(is_trial):
                 rows = [row for row in rows if row[0] >= oldest]
             lines.extend(format_points(entry, rows))
     write_points(target, lines)
-    expired.report("@expired")
+    expired.report("expired")
     return names
 
 
-def stage():
+def stage() -> None:
     """Loads the dump under other names, and reports what has arrived."""
     discard()
     sums = FieldSums()
     for database, staged in load_dump(is_trial=True).items():
         for chunk in read_chunks(staged, database):
             sums.add(chunk, chunk["rows"])
-    sums.report("@count")
-    print("@staged", file=sys.stderr)
+    sums.report("count")
+    report("staged")
 
 
-def discard():
+def discard() -> None:
     """Drops the databases of a trial."""
     for name, in query_rows("SHOW DATABASES"):
         if name.startswith(STAGED):
             query_rows("DROP DATABASE " + quote(name))
 
 
-def count_fields():
+def count_fields() -> None:
     """Reports the number of values of each field."""
-    counts = collections.Counter()
+    counts: collections.Counter[str] = collections.Counter()
     for database in list_databases():
         for policy, name, _ in list_measurements(database):
             for series in query_series(f"SELECT count(*) FROM {quote(policy, name)} {ALL_TIMES}", database):
                 for column, count in zip(series["columns"][1:], series["values"][0][1:]):
                     counts[".".join([database, policy, name, column.removeprefix("count_")])] += count or 0
     for name, count in counts.items():
-        print("@count", count, name, file=sys.stderr)
+        report("count", count, name)
 
+
+ACTIONS: dict[str, Callable[[], object]] = {
+    "dump": dump,
+    "count": count_fields,
+    "stage": stage,
+    "discard": discard,
+    "restore": lambda: load_dump(is_trial=False),
+}
 
 if __name__ == "__main__":
     try:
-        actions = {"dump": dump, "count": count_fields, "stage": stage, "discard": discard}
-        {**actions, "restore": lambda: load_dump(is_trial=False)}[sys.argv[1]]()
+        ACTIONS[sys.argv[1]]()
     except (OSError, http.client.HTTPException) as error:
         sys.exit(f"the connection to InfluxDB or to sdtd failed: {error}")

@@ -8,16 +8,27 @@ keep their passwords, so it fits a cluster with other generated ones. Each datab
 `stage` runs that script with other names for the databases, and `swap` renames them all in one transaction.
 """
 
+from __future__ import annotations
+
 import hashlib
+import io
 import json
 import os
 import re
 import subprocess
 import sys
 import threading
+from collections.abc import Callable, Iterator
+from typing import Any, BinaryIO
 
-import psycopg2  # it comes with Patroni
-import yaml  # so does this
+# These come with Patroni.
+import psycopg2
+import yaml
+from psycopg2.extensions import cursor as Cursor
+
+from backup_report import RecordSum, report
+
+Write = Callable[[bytes], object]
 
 FOLDER = os.path.dirname(os.path.abspath(__file__))
 # Patroni is always connected to this database, so it is not renamed: only its objects are replaced.
@@ -56,7 +67,7 @@ CHECKS_ON = b"""
 PSQL = ["psql", "--no-psqlrc", "--quiet", "--output=/dev/null", "--set=ON_ERROR_STOP=1"]
 
 
-def use_local_socket():
+def use_local_socket() -> None:
     """Lets all clients connect as the superuser through this server's socket, which asks for no password."""
     with open(os.path.join(FOLDER, "patroni", "server.yaml"), encoding="utf-8") as file:
         socket_folder = yaml.safe_load(file)["postgresql"]["parameters"]["unix_socket_directories"]
@@ -72,44 +83,35 @@ def use_local_socket():
     )
 
 
-def connect(database):
+def connect(database: str) -> Cursor:
     """Returns a cursor for a database."""
     connection = psycopg2.connect(dbname=database)
     connection.autocommit = True
     return connection.cursor()
 
 
-def query(cursor, statement, *values):
+def query(cursor: Cursor, statement: str, *values: object) -> list[tuple[Any, ...]]:
     """Returns the rows of a statement."""
     cursor.execute(statement, values or None)
     return cursor.fetchall()
 
 
-def list_databases():
+def list_databases() -> list[tuple[str, str]]:
     """Returns the name of each database, and that name as SQL writes it."""
     condition = f"datallowconn and not datistemplate and {ARE_USERS}"
     return query(connect(OWN_DATABASE), f"select datname, quote_ident(datname) from pg_database where {condition} order by 1")
 
 
-def read_output(database, *command):
+def read_output(database: str, *command: str) -> Iterator[bytes]:
     """Yields the lines that a program prints about a database; ends this one if it fails."""
     with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, "PGDATABASE": database}) as process:
+        assert process.stdout
         yield from process.stdout
     if process.returncode != 0:
         sys.exit(f"{command[0]} failed for the database {database}")
 
 
-def warn(text):
-    """Tells sdtd of something that the dump or the restore leaves out."""
-    print("@warning", text, file=sys.stderr)
-
-
-def report_count(count, database, table):
-    """Tells sdtd the number of rows of a table, which may have their digest after it."""
-    print(f"@count {count} {database}.{table}".replace("\n", " "), file=sys.stderr)
-
-
-def dump_roles(output):
+def dump_roles(output: BinaryIO) -> None:
     """Writes the statements that create the missing roles with their passwords, and those for settings and members."""
     lines = read_output(OWN_DATABASE, "pg_dumpall", "--roles-only")
     for line in lines:
@@ -119,13 +121,21 @@ def dump_roles(output):
         output.write(line)
 
 
+def parse_copy(statement: bytes) -> tuple[str, list[bytes]]:
+    """Returns the table and the columns of a COPY statement."""
+    found = COPY_STATEMENT.match(statement)
+    if not found:
+        sys.exit(f"the dump has a statement of an unknown form: {statement!r}")
+    return found[1].decode(), re.findall(NAME, found[2])
+
+
 class ScriptReader:
     """Tells the statements in pg_dump's output from the rows of its tables."""
 
-    def __init__(self, lines):
+    def __init__(self, lines: Iterator[bytes]) -> None:
         self.lines, self.is_data_next = lines, False
 
-    def __iter__(self):
+    def __iter__(self) -> Iterator[tuple[bytes, str | None]]:
         """Yields each line with `None`, but a COPY with the name of its table. `read_rows` must follow that."""
         for line in self.lines:
             # The body of a function can have a COPY too, but not after this comment.
@@ -138,9 +148,9 @@ class ScriptReader:
             while not line.endswith(b"FROM stdin;\n"):
                 line += next(self.lines)
             self.is_data_next = False
-            yield line, COPY_STATEMENT.match(line)[1].decode()
+            yield line, parse_copy(line)[0]
 
-    def read_rows(self):
+    def read_rows(self) -> Iterator[bytes]:
         """Yields the rows of a COPY, without their end mark."""
         for line in self.lines:
             if line == b"\\.\n":
@@ -149,7 +159,7 @@ class ScriptReader:
         sys.exit("the dump ends within a table")
 
 
-def dump_database(write, database, name, options):
+def dump_database(write: Write, database: str, name: str, options: list[str]) -> None:
     """Passes pg_dump's output to `write`, and reports the rows of each table as those of the database `name`."""
     of_extensions = {table for table, is_of_extension in query(connect(database), TABLES) if is_of_extension}
     script = ScriptReader(read_output(database, "pg_dump", "--no-tablespaces", "--no-subscriptions", *options))
@@ -158,30 +168,34 @@ def dump_database(write, database, name, options):
         if not table:
             continue
 
-        # A table that inherits can have its columns in another order after a restore.
-        columns = re.findall(NAME, COPY_STATEMENT.match(line)[2])
-        order = sorted(range(len(columns)), key=columns.__getitem__)
-        count = digest = 0
-        for row in script.read_rows():
-            write(row)
-            values = row[:-1].split(b"\t")
-            digest += int.from_bytes(hashlib.sha256(b"\t".join([values[place] for place in order])).digest()[:8], "big")
-            count += 1
-        write(b"\\.\n")
+        rows = copy_rows(write, script.read_rows(), parse_copy(line)[1])
         if table not in of_extensions:
-            report_count(f"{count}:{digest % 2**64:x}", name, table)
+            report("count", rows, f"{name}.{table}")
 
 
-def dump():
+def copy_rows(write: Write, rows: Iterator[bytes], columns: list[bytes]) -> RecordSum:
+    """Passes the rows of a COPY and their end mark to `write`, and returns their sum."""
+    # A table that inherits can have its columns in another order after a restore.
+    order = sorted(range(len(columns)), key=columns.__getitem__)
+    total = RecordSum()
+    for row in rows:
+        write(row)
+        values = row[:-1].split(b"\t")
+        total.add(hashlib.sha256(b"\t".join([values[place] for place in order])).digest())
+    write(b"\\.\n")
+    return total
+
+
+def dump() -> None:
     """Writes the roles and all databases to the standard output."""
     cursor, output = connect(OWN_DATABASE), sys.stdout.buffer
     others = f"(datistemplate or not datallowconn) and datname !~ '^template[01]$' and {ARE_USERS}"
     for (database,) in query(cursor, f"select datname from pg_database where {others}"):
-        warn(f"{database} is left out: it is a template, or allows no connections")
+        report("warning", f"{database} is left out: it is a template, or allows no connections")
     for (subscription,) in query(cursor, "select subname from pg_subscription"):
-        warn(f"the subscription {subscription} is left out")
+        report("warning", f"the subscription {subscription} is left out")
     for (transaction,) in query(cursor, "select gid from pg_prepared_xacts"):
-        warn(f"the prepared transaction {transaction} is left out")
+        report("warning", f"the prepared transaction {transaction} is left out")
 
     dump_roles(output)
     for database, quoted in list_databases():
@@ -196,12 +210,12 @@ def dump():
     output.flush()
 
 
-def note_file():
+def note_file() -> str:
     """Returns the file in which `stage` tells `swap` what it has loaded."""
     return os.path.join(os.environ["PGHOST"], "staged.json")
 
 
-def load_script(write, lines, quoted=None, staged=None):
+def load_script(write: Write, lines: Iterator[bytes], quoted: bytes = b"", staged: bytes = b"") -> None:
     """Passes pg_dump's output for one database to psql, with `staged` for the database's name `quoted`."""
     script, is_about_database, are_checks_off, is_complete = ScriptReader(lines), False, False, False
     for line, table in script:
@@ -231,7 +245,7 @@ def load_script(write, lines, quoted=None, staged=None):
         sys.exit("the dump ends within a database")
 
 
-def stage_database(cursor, lines, staged):
+def stage_database(cursor: Cursor, lines: Iterator[bytes], staged: str) -> str:
     """Loads the next database of the dump under the name `staged`, and returns its own name."""
     first = next(lines, b"")
     drop = re.fullmatch(rb"DROP DATABASE IF EXISTS (.*) WITH \(FORCE\);\n", first)
@@ -242,6 +256,7 @@ def stage_database(cursor, lines, staged):
         cursor.execute(f"create database {staged} template template0")
 
     with subprocess.Popen([*PSQL, OWN_DATABASE if drop else staged], stdin=subprocess.PIPE) as psql:
+        assert isinstance(psql.stdin, io.BufferedWriter)
         try:
             load_script(psql.stdin.write, lines, drop[1] if drop else b"postgres", staged.encode())
             psql.stdin.close()
@@ -252,10 +267,10 @@ def stage_database(cursor, lines, staged):
     return name
 
 
-def stage_roles(cursor, script):
+def stage_roles(cursor: Cursor, script: str) -> str:
     """Creates the missing roles, which can't log in yet. Returns the statements that complete all roles."""
 
-    def create_role(match):
+    def create_role(match: re.Match[str]) -> str:
         role, attributes = match[1], match[2]
         if query(cursor, "select to_regrole(%s)", role)[0][0]:
             return ""
@@ -267,13 +282,13 @@ def stage_roles(cursor, script):
     return statements
 
 
-def stage():
+def stage() -> None:
     """Loads the dump on the standard input beside the live databases, and reports what has arrived."""
     discard()
     cursor, lines, next_database = connect(OWN_DATABASE), sys.stdin.buffer, f"\\connect {OWN_DATABASE}\n".encode()
     roles = stage_roles(cursor, b"".join(iter(lambda: next(lines), next_database)).decode())
 
-    names = {}
+    names: dict[str, str] = {}
     while not names or next(lines, None) == next_database:
         staged = f"{STAGED}{len(names)}"
         name = stage_database(cursor, lines, staged)
@@ -282,12 +297,13 @@ def stage():
 
     with open(os.open(note_file(), os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
         json.dump({"roles": roles, "databases": names}, file)
-    print("@staged", file=sys.stderr)
+    report("staged")
 
 
-def begin_own_database(staged):
+def begin_own_database(staged: str) -> subprocess.Popen[bytes]:
     """Replaces the objects of the database `postgres` in a transaction, and returns the psql that has it open."""
     psql = subprocess.Popen([*PSQL, OWN_DATABASE], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    assert psql.stdin and psql.stdout
     psql.stdin.write(b"begin; set lock_timeout = '60s';\n")
     lines = read_output(staged, "pg_dump", "--clean", "--if-exists")
     load_script(psql.stdin.write, (line for line in lines if line != b"SET lock_timeout = 0;\n"))
@@ -298,7 +314,7 @@ def begin_own_database(staged):
     return psql
 
 
-def swap():
+def swap() -> None:
     """Gives the staged databases their names, and puts the live ones aside."""
     with open(note_file(), encoding="utf-8") as file:
         note = json.load(file)
@@ -308,7 +324,7 @@ def swap():
     # A rename keeps new sessions out, and waits five seconds for those that are there.
     done, ender = threading.Event(), connect(OWN_DATABASE)
 
-    def end_sessions():
+    def end_sessions() -> None:
         while not done.wait(0.2):
             ender.execute("select pg_terminate_backend(pid) from pg_stat_activity where datname = any(%s)", (list(names),))
 
@@ -328,7 +344,7 @@ def swap():
     sys.exit(own_database.returncode)
 
 
-def discard():
+def discard() -> None:
     """Drops the databases that are staged or were put aside, and the roles that only staged ones had."""
     if os.path.exists(note_file()):
         os.remove(note_file())
@@ -340,13 +356,13 @@ def discard():
         cursor.execute(f"drop role {role}")
 
 
-def count_rows():
+def count_rows() -> None:
     """Reports the number of rows of each table."""
     for database, _ in list_databases():
         cursor = connect(database)
         for table, is_of_extension in query(cursor, TABLES):
             if not is_of_extension and (database, table) != (OWN_DATABASE, CHECK_TABLE):
-                report_count(query(cursor, f"select count(*) from only {table}")[0][0], database, table)
+                report("count", query(cursor, f"select count(*) from only {table}")[0][0], f"{database}.{table}")
 
 
 if __name__ == "__main__":

@@ -1,0 +1,46 @@
+import time
+
+import pytest
+
+import influxdb_control
+from influxdb_backup import format_points, parse_seconds
+from influxdb_control import BEHIND, CURRENT, STARTING, QueryError, next_state
+
+
+@pytest.mark.parametrize(("duration", "seconds"), [("0s", 0), ("1m30s", 90), ("168h0m0s", 604800)])
+def test_durations_are_parsed(duration: str, seconds: int) -> None:
+    assert parse_seconds(duration) == seconds
+
+
+def test_points_keep_their_types_and_odd_names() -> None:
+    chunk = {
+        "measurement": ["db", "autogen", "a b,c"],
+        "tags": {"k=": "v w", "empty": ""},
+        "fields": [("n", "integer"), ("x", "float"), ("s t", "string")],
+    }
+    rows: list[list[object]] = [[1, 2, 2, 'say "\\'], [2, None, None, None], [3, 0, None, None]]
+    assert list(format_points(chunk, rows)) == [r'a\ b\,c,k\==v\ w n=2i,x=2,s\ t="say \"\\" 1', r"a\ b\,c,k\==v\ w n=0i 3"]
+
+
+@pytest.mark.parametrize(
+    ("newest_points", "state"),
+    [
+        ({"own": 0, "a": 0, "b": 0}, CURRENT),
+        ({"own": 5, "a": 5, "b": 4}, CURRENT),
+        ({"own": 5, "a": 4, "b": 6}, BEHIND),
+        ({"own": 0, "b": 6}, BEHIND),
+        ({"own": 0}, CURRENT),
+        ({"a": 5, "b": 5}, STARTING),
+    ],
+)
+def test_a_server_is_compared_with_the_peers_that_answer(newest_points: dict[str, int], state: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def query(address: str, statement: str, *_: object) -> list[list[int]]:
+        if address not in newest_points:
+            raise QueryError(address)
+        oldest = int(statement.split("time >= ")[1].split()[0]) if "time >= " in statement else 1
+        return [[newest_points[address]]] if newest_points[address] >= oldest else []
+
+    monkeypatch.setattr(influxdb_control, "query", query)
+    monkeypatch.setattr(time, "sleep", lambda _: None)
+    settings = {"address": "own", "peers": ["a", "b"], "compared_database": "db", "compared_measurements": ["m"]}
+    assert next_state(settings, CURRENT) == state

@@ -1,0 +1,79 @@
+//! The programs that run on hosts are plain sources, and their build has the versions that hosts run.
+
+use std::fs::read_to_string;
+use std::path::PathBuf;
+
+use regex_lite::Regex;
+
+use crate::support::golden::{list_files_recursively, project_path};
+
+fn list_templates(is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
+    let mut paths = list_files_recursively(&project_path("templates"));
+    paths.retain(|path| is_wanted(&path.to_string_lossy()));
+    assert!(!paths.is_empty());
+    paths
+}
+
+/// Otherwise a host would run something other than what was compiled and tested.
+#[test]
+fn no_program_has_template_syntax() {
+    let syntax = Regex::new(r"\{[{%#]").unwrap();
+    for path in list_templates(|path| path.contains("/programs/") && !path.ends_with(".pyc")) {
+        let source = read_to_string(&path).unwrap();
+        assert!(!syntax.is_match(&source), "{}", path.display());
+    }
+}
+
+#[test]
+fn every_java_source_is_in_a_module_of_the_build() {
+    let parent = read_to_string(project_path("templates/pom.xml")).unwrap();
+    for path in list_templates(|path| path.ends_with(".java")) {
+        let module = path.ancestors().nth(2).unwrap().file_name().unwrap();
+        let entry = format!("<module>{}</module>", module.to_string_lossy());
+        assert!(parent.contains(&entry), "{}", path.display());
+    }
+}
+
+#[test]
+fn the_build_has_the_newest_version_of_each_service_and_only_locked_jars() {
+    let parent = read_to_string(project_path("templates/pom.xml")).unwrap();
+    let property = Regex::new(r"<(\w+)\.version>([^<]+)<").unwrap();
+    let (newest, oldest) = parent.split_once("<id>oldest</id>").unwrap();
+    let numbers = |version: &str| -> Vec<u32> { version.split('.').flat_map(str::parse).collect() };
+    for found in property.captures_iter(newest) {
+        let folder = format!("/{}/packages/", &found[1]);
+        let locks = list_templates(|path| path.contains(&folder) && path.ends_with(".lock"));
+        let versions = locks
+            .iter()
+            .map(|lock| numbers(&lock.file_stem().unwrap().to_string_lossy()));
+        assert_eq!(versions.max(), Some(numbers(&found[2])), "{}", &found[1]);
+    }
+
+    let locks = list_templates(|path| path.ends_with(".lock"));
+    let locked: String = locks
+        .iter()
+        .map(|path| read_to_string(path).unwrap())
+        .collect();
+    let dependency =
+        Regex::new(r"<dependency>\s*<groupId>(.+)</groupId>\s*<artifactId>(.+)</artifactId>\s*<version>(.+)</version>").unwrap();
+    for path in
+        list_templates(|path| path.ends_with("/pom.xml") && !path.ends_with("templates/pom.xml"))
+    {
+        for profile in [newest, oldest] {
+            let mut pom = read_to_string(&path).unwrap();
+            for found in property.captures_iter(profile) {
+                pom = pom.replace(&format!("${{{}.version}}", &found[1]), &found[2]);
+            }
+            for found in dependency
+                .captures_iter(&pom)
+                .filter(|found| &found[1] != "sdtd")
+            {
+                // Scala 2.12 and 2.13 give the same interface to Java.
+                let jar = format!("{}:{}:{}", &found[1], &found[2], &found[3]);
+                let is_locked =
+                    locked.contains(&jar) || locked.contains(&jar.replace("_2.13", "_2.12"));
+                assert!(is_locked, "{}: {jar} is in no lock file", path.display());
+            }
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Jobs of Spark on a single local host, whose configuration folder nothing protects from its programs.
+
+use crate::support::cli::{Cli, run_with_timeout};
+use crate::support::dashboard::wait_for;
+
+use super::{DestroyOnDrop, address, assert_no_stray_configuration, cluster_index};
+
+const SUM_PY: &str = "from pyspark.sql import SparkSession
+numbers = SparkSession.builder.getOrCreate().sparkContext.range(1000)
+print('the sum is', numbers.map(lambda n: 2 * n).sum())
+";
+
+const SUM_JAVA: &str = r#"public class Sum {
+    public static void main(String[] arguments) {
+        var session = org.apache.spark.sql.SparkSession.builder().getOrCreate();
+        System.out.println("the sum is " + session.sql("select sum(id) from range(100)").first().get(0));
+    }
+}"#;
+
+fn write_inventory(cli: &Cli, settings: &str, jobs: &str) -> std::path::PathBuf {
+    let address = address(20 + 3 * cluster_index(cli), 0);
+    cli.write_inventory(&format!(
+        "cluster: tried\nhosts:\n  n1: {{ connection: local, address: {address}, memory: 4G }}\n\
+         services:\n  spark: {{ masters: 1, workers: 1, heap: 1536M, {settings} }}\njobs: {{ {jobs} }}\n"
+    ))
+}
+
+fn deploy(cli: &Cli) {
+    run_with_timeout(&mut cli.sdtd(&["deploy", "--yes"]), 900).assert_success();
+}
+
+fn assert_job_prints(cli: &Cli, job: &str, text: &str) {
+    wait_for(&format!("{job} has printed its result"), 120, || {
+        let log = cli.run(&["jobs", "logs", job]).combined();
+        log.contains(text).then_some(()).ok_or(log)
+    });
+}
+
+pub fn spark_runs_a_job_in_python() {
+    let cli = Cli::new();
+    cli.write("sum.py", SUM_PY);
+    let inventory = write_inventory(&cli, "python: true", "sum: { file: sum.py }");
+    let _cluster = DestroyOnDrop(&cli, inventory);
+
+    deploy(&cli);
+    assert_job_prints(&cli, "sum", "the sum is 999000");
+    assert_no_stray_configuration(&cli);
+}
+
+pub fn spark_runs_jobs_in_sql_and_from_a_jar() {
+    let cli = Cli::new();
+    cli.write("sum.sql", "SELECT sum(id) FROM range(1000);");
+    let _cluster = DestroyOnDrop(&cli, write_inventory(&cli, "", "sum: { file: sum.sql }"));
+    deploy(&cli);
+    assert_job_prints(&cli, "sum", "499500");
+
+    cli.write("Sum.java", SUM_JAVA);
+    let build = "javac -proc:none -cp 'local/tried/n1/opt/spark/jars/*' -d classes Sum.java
+        jar cfe sum.jar Sum -C classes .";
+    run_with_timeout(&mut cli.shell(build), 120).assert_success();
+    write_inventory(&cli, "", "sum: { file: sum.sql }, other: { file: sum.jar }");
+    deploy(&cli);
+    assert_job_prints(&cli, "other", "the sum is 4950");
+    assert_no_stray_configuration(&cli);
+}
