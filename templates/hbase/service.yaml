@@ -188,7 +188,7 @@ roles:
     files: *files
     run: *run
     power_cut_loss: >-
-      {{ '' if service.storage == 'hdfs' and config['hbase.wal.hsync'] | default(true) | string | lower == 'true'
+      {{ 'the last few rows before it' if service.storage == 'hdfs' and config['hbase.wal.hsync'] | default(true) | string | lower == 'true'
       else 'the writes of the last 30 seconds before it' }}
     scale: { option: regionservers }
     # Tables are served once a master has seen to what the last one, or all of HBase, left when it stopped.

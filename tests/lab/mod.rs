@@ -181,7 +181,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: power_cuts::power_strip::readers_go_back_when_a_log_has_lost_its_end,
     Long: power_cuts::power_strip::the_bikes_example_has_a_row_for_every_message,
     Long: power_cuts::power_strip::postgresql_and_cassandra_lose_no_row,
-    Long: power_cuts::power_strip::hdfs_and_hbase_lose_no_write,
+    Long: power_cuts::power_strip::hdfs_keeps_closed_files_and_hbase_all_but_a_chunk,
     Long: power_cuts::power_strip::no_message_is_lost_with_the_setting_and_zookeeper,
     Long: power_cuts::power_strip::no_message_is_lost_with_the_setting_and_kraft,
     Long: killed_runs::a_roll_continues_after_a_kill,

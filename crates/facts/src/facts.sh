@@ -226,7 +226,16 @@ if [ -z "$units" ]; then :
 elif [ -n "$systemd" ]; then
   names=''
   for u in $units; do names=$names$u.service$nl; done
-  told() { [ -z "$u" ] || unit "$u" "$active" "${pid:-0}" "${restarts:-0}" "${enabled:--}"; u=''; }
+  told() {
+    if [ -z "$u" ]; then return 0; fi
+    # systemd reports a cached state, also if the link that starts the unit at boot is lost.
+    if [ "${enabled:-}" = enabled ] && [ -f "/etc/systemd/system/$u.service" ] &&
+      [ ! -L "/etc/systemd/system/multi-user.target.wants/$u.service" ]; then
+      enabled=disabled
+    fi
+    unit "$u" "$active" "${pid:-0}" "${restarts:-0}" "${enabled:--}"
+    u=''
+  }
   # A block of lines a unit, an empty line between two.
   # shellcheck disable=SC2086
   systemctl show -p Id,MainPID,ActiveState,UnitFileState,NRestarts $names 2>/dev/null | {

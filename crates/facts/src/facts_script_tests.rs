@@ -293,6 +293,12 @@ fn units_of_systemd_are_told_as_it_knows_them() {
         let script = script
             .replace("/run/systemd/system", &test.path_text("systemd"))
             .replace("/etc/systemd/system", &test.path_text("systemd"));
+        let without_link = facts_of_script(&test, &script);
+        assert!(!without_link.units["runs"].enabled);
+
+        let link =
+            "mkdir systemd/multi-user.target.wants && ln -s ../runs.service systemd/*.wants/";
+        assert!(test.run(link).is_success());
         let facts = facts_of_script(&test, &script);
         let unit = |name: &str| {
             let unit = &facts.units[name];

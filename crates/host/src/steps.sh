@@ -459,6 +459,11 @@ stop_systemd_unit() { # unit seconds
 
 # To enable a unit makes systemd read all unit files again: only where there is something new.
 enabled() { # unit
+  # systemd reports a cached state, also if the link that starts the unit at boot is lost.
+  if [ -f "/etc/systemd/system/$1.service" ] && [ ! -L "/etc/systemd/system/multi-user.target.wants/$1.service" ]; then
+    enable_unit "$1"
+    return
+  fi
   [ "$(systemctl show -p NeedDaemonReload,UnitFileState --value "$1.service" | sort | tr '\n' ' ')" = "enabled no " ] ||
     enable_unit "$1"
 }

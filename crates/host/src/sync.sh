@@ -18,6 +18,16 @@ sync_file_systems() ( # directory...
     set -- "$@" "$directory/."
   done
 
+  if errors=$(sync_existing "$@" 2>&1); then exit 0; fi
+  # Local hosts share their parent directory, and the last one to be destroyed removes it.
+  for directory; do
+    if [ ! -d "$directory" ]; then sync_file_systems "$@"; exit; fi
+  done
+  printf '%s\n' "$errors" >&2
+  exit 1
+)
+
+sync_existing() { # directory...
   stat -c '%d %n' "$@" | {
     devices=' '
     set --
@@ -28,7 +38,7 @@ sync_file_systems() ( # directory...
     done
     [ $# != 0 ] && sync -f "$@"
   }
-)
+}
 
 sync_changes() {
   if [ -z "$unsynced" ]; then return 0; fi

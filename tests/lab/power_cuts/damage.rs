@@ -46,7 +46,12 @@ pub fn damaged_files_are_named_and_healed(lab: &mut Lab) {
 
     let key = "/etc/kafka/kafka-broker.key.pem";
     let unit = "/etc/systemd/system/zookeeper-server.service";
-    damage(lab, "pi1", &format!("empty record.json held; zero {key}"));
+    let link = "/etc/systemd/system/multi-user.target.wants/zookeeper-server.service";
+    damage(
+        lab,
+        "pi1",
+        &format!("empty record.json held; zero {key}; rm {link}"),
+    );
     damage(
         lab,
         "pi2",
@@ -73,6 +78,7 @@ pub fn damaged_files_are_named_and_healed(lab: &mut Lab) {
     cli.deploy(&inventory).assert_success();
     cli.assert_up_to_date(&inventory);
     assert_has(&wait_until_healthy(&cli), &["all is well"]);
+    lab.on("pi1", &format!("test -L {link}"));
 
     // `destroy` needs no deploy first.
     damage(lab, "pi1", &format!("empty ledger record.json {unit}"));
@@ -146,7 +152,7 @@ pub fn a_crashing_instance_is_named_and_rebuilt(lab: &mut Lab) {
         &cli,
         "zookeeper.server@pi3",
         epoch,
-        "Unable to load database",
+        "version-2/currentEpoch",
     );
     let compare = format!("seq 999 >lines; sdtd consume {TOPIC} | sort -n | cmp - lines");
     run_with_timeout(&mut cli.shell(&compare), 60).assert_success();

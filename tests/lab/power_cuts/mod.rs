@@ -5,6 +5,7 @@ pub mod power_strip;
 pub mod runs;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::support::cli::Cli;
 use crate::support::dashboard::wait_for;
@@ -71,6 +72,8 @@ fn wait_until_healthy(cli: &Cli) -> String {
         if output.code == Some(0) {
             Ok(text)
         } else {
+            // Each `status` takes processor time from the services that are starting.
+            std::thread::sleep(Duration::from_secs(3));
             Err(text)
         }
     })

@@ -24,10 +24,15 @@ use super::{
 
 /// The pause between two writes of a client.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
+/// How many lines a client must have printed before a cut; nearly each is an acknowledgement.
+const MIN_CLIENT_LINES: usize = 150;
 /// The setting of `docs/concepts/data-loss.md`.
 const DURABLE: &str = "brokers: 3, config: { log.flush.interval.messages: 1 }";
 /// Upstream's default, with which Linux decides when to write.
 const NEVER_FLUSHES: &str = "config: { log.flush.interval.ms: 3600000 }";
+/// A DataNode syncs a block and its checksums one after the other. After a cut between the two, it
+/// drops the last chunk of 512 bytes, with the acknowledged entries of HBase's log in it.
+const MAX_ROWS_OF_A_CHUNK: u64 = 6;
 
 /// Runs a client that takes a line for each write, and cuts the power under it after `duration`.
 /// Returns what the client has printed; the hosts are still off.
@@ -52,6 +57,13 @@ fn cut_under_client(
     });
 
     std::thread::sleep(duration);
+    // A busy machine needs longer.
+    wait_for("the client has written enough", 120, || {
+        let printed = running.stdout_so_far();
+        (printed.lines().count() > MIN_CLIENT_LINES)
+            .then_some(())
+            .ok_or(printed)
+    });
     lab.run(&[&["unplug"], hosts].concat());
     let printed = running.stdout_so_far();
     running.kill();
@@ -295,7 +307,7 @@ pub fn postgresql_and_cassandra_lose_no_row(lab: &mut Lab) {
     RowWriter::assert_stored(&rows, "a server was rebuilt");
 }
 
-pub fn hdfs_and_hbase_lose_no_write(lab: &mut Lab) {
+pub fn hdfs_keeps_closed_files_and_hbase_all_but_a_chunk(lab: &mut Lab) {
     let services = "zookeeper: { servers: 3 }
   hdfs: { namenodes: 2, datanodes: 3 }
   hbase: { masters: 1, regionservers: 3 }";
@@ -316,9 +328,12 @@ pub fn hdfs_and_hbase_lose_no_write(lab: &mut Lab) {
     wait_until_healthy(&cli);
 
     let count = count_acknowledged(&printed);
-    report_progress(&format!("HBase has acknowledged {count} rows"));
     lab.on("pi1", "rm -rf /tmp/rows");
-    hbase::run_client(lab, "pi1", &format!("check 0 {count}"));
+    let summary = hbase::run_client(lab, "pi1", &format!("count-lost {count}"));
+    let mut words = summary.split(' ').skip_while(|word| *word != "lost");
+    let lost: u64 = words.nth(1).unwrap().parse().unwrap();
+    report_progress(&format!("HBase has lost {lost} of {count} rows"));
+    assert!(lost <= MAX_ROWS_OF_A_CHUNK);
     let stored = lab.on("pi2", &hdfs("hdfs dfs -cat /numbers | cksum"));
     assert_eq!(stored, lab.on("pi2", &format!("{numbers} | cksum")));
 

@@ -101,8 +101,8 @@ impl<'a> Trial<'a> {
 /// The first line of a run's changes, and the milliseconds that it takes from there on two cores.
 const FIRST_DEPLOY: (&str, u64) = ("prepare hosts", 15_000);
 const ROLL: (&str, u64) = ("restart kafka", 15_000);
-const SCALING: (&str, u64) = ("prepare hosts", 20_000);
-const RESTORE: (&str, u64) = ("intact", 6_000);
+const SCALING: (&str, u64) = ("Applying", 7_000);
+const RESTORE: (&str, u64) = ("Restoring", 3_000);
 
 pub fn a_first_deploy_continues_after_a_cut_of_all_hosts(lab: &mut Lab) {
     let mut trial = Trial::begin(lab, &BOARDS, ZOOKEEPER);

@@ -29,6 +29,7 @@ mod package_verification;
 mod planner;
 mod preflight;
 mod prepared_plan;
+mod recovery;
 mod reinitialization;
 mod request;
 mod resources;
@@ -59,6 +60,7 @@ pub use outage::{OutagePolicy, check_outage};
 pub use package_search::{PackagePolicy, fetch_packages};
 pub use planner::plan_failure;
 pub use prepared_plan::{DriftPolicy, PreparedPlan};
+pub use recovery::wait_for_recovery;
 pub use request::{DataMoveOptions, DataRemoval, DeployOptions, Request, RequestedAction};
 pub(crate) use security::prepare_security;
 
@@ -75,7 +77,15 @@ pub async fn prepare_plan(
     package_policy: PackagePolicy,
 ) -> Result<PreparedPlan, CommandFailure> {
     // This future is large, and would be part of every caller's.
-    let mut prepared = Box::pin(plan_action(session, request, package_policy)).await?;
+    let plan = || Box::pin(plan_action(session, request, package_policy));
+    let mut planned = plan().await;
+    let may_be_too_early = planned
+        .as_ref()
+        .is_err_and(|failure| failure.kind == FailureKind::Refused);
+    if may_be_too_early && Box::pin(wait_for_recovery(session)).await? {
+        planned = plan().await;
+    }
+    let mut prepared = planned?;
     deleted_data::measure_deleted_data(session, &prepared.observed, &mut prepared.plan).await?;
 
     let steps = prepared.plan.step_count();

@@ -26,6 +26,8 @@ use super::package_search::{FoundPackage, PackagePolicy, find_packages};
 const WITHIN: Duration = Duration::from_secs(300);
 /// The exit code of a shell for a program that is not installed.
 const COMMAND_NOT_FOUND: i32 = 127;
+/// Precedes a file in `bin` that is no script. The starters that sdtd adds there are in no archive.
+const NO_SCRIPT: &str = "@no-script ";
 
 /// Has the hosts compare their packages with the archives, and adds the damaged files to their
 /// facts. Warns of packages that can't be compared.
@@ -124,7 +126,11 @@ async fn find_damaged_files(
 ) -> Result<BTreeSet<String>, String> {
     let script = verify_script(home, sums);
     let mut damaged = BTreeSet::new();
-    let mut add_path = |path: &str| _ = damaged.insert(path.to_owned());
+    let mut add_path = |line: &str| match line.strip_prefix(NO_SCRIPT) {
+        // The archive's own programs have checksums.
+        Some(path) if sums.contains(&format!("  {path}\n")) => {}
+        path => _ = damaged.insert(path.unwrap_or(line).to_owned()),
+    };
     let ended = remote.run_script(&script, WITHIN, &mut add_path).await;
 
     match ended {
@@ -176,6 +182,11 @@ fn verify_script(home: &str, sums: &str) -> String {
     format!(
         "export LC_ALL=C\nif command -v sha256sum >/dev/null; then\n\
          cd {} && sha256sum -c 2>/dev/null <<'SUMS' | sed '/: OK$/d; s/: FAILED.*$//'\n{sums}SUMS\n\
+         code=$?\n\
+         for tool in bin/*; do\n\
+           if [ -f \"$tool\" ] && [ ! -L \"$tool\" ] && ! head -c 2 \"$tool\" | grep -q '#!'; then echo \"{NO_SCRIPT}$tool\"; fi\n\
+         done\n\
+         (exit $code)\n\
          else (exit {COMMAND_NOT_FOUND}); fi\n",
         quote(home)
     )
@@ -195,11 +206,13 @@ mod tests {
         for mut test in ShellTest::in_each_shell() {
             test.write("kit/good", "good");
             test.write("kit/damaged", "bad");
+            test.write("kit/bin/starter", "#!/bin/sh\n");
+            test.write("kit/bin/emptied", "");
             let script = verify_script(&test.path_text("kit"), &sums);
             let output = test.run(&script);
             assert_eq!(
                 (output.code, output.stdout.as_str()),
-                (Some(0), "damaged\nmissing\n")
+                (Some(0), "damaged\nmissing\n@no-script bin/emptied\n")
             );
             test.hide_tools(&["sha256sum"]);
             // BusyBox may have it built in.

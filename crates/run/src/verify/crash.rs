@@ -5,7 +5,7 @@ use std::time::Duration;
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_plan_model::{ClusterView, InstanceView};
 
-use crate::exec::log_excerpt::{compile_patterns, select_log_lines};
+use crate::exec::log_excerpt::{compile_patterns, is_error_line, select_log_lines};
 
 use super::probe::Prober;
 
@@ -58,7 +58,9 @@ pub fn repair_advice(view: &ClusterView, member: &InstanceView, log: &[String]) 
     }
 
     let role = view.role_view(&member.id)?;
-    (role.can_be_rebuilt && view.peers(member).count() > 1).then(|| {
+    // Without an error in its log, the service has not come as far as to read its data.
+    let has_error = log.iter().any(|line| is_error_line(line));
+    (has_error && role.can_be_rebuilt && view.peers(member).count() > 1).then(|| {
         format!(
             "if its data are damaged, `sdtd deploy --reinitialize {}` moves them aside and copies \
              them from the others",

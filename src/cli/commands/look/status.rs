@@ -553,6 +553,10 @@ async fn explain_failure(
     if row.healthy || !row.has_answering_host || row.state == "absent" {
         return;
     }
+    // Under systemd, an inactive unit was stopped or never started, and its log is of earlier runs.
+    if row.state == "inactive" && !state_paths.pidfiles {
+        return;
+    }
     let is_crashing = row.state == CRASHING;
     // The errors of an earlier process say nothing of one that is just starting.
     let uptime = row.uptime_s.filter(|_| !is_crashing);

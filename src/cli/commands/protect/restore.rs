@@ -16,6 +16,7 @@ use sdtd_plan::records::unfinished_restores::{UnfinishedRestores, find_unfinishe
 use sdtd_plan_model::job_model::JobStart;
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_all;
+use sdtd_run::prepare::wait_for_recovery;
 use sdtd_traffic::quantities::format_local_time;
 
 use crate::cli::args::global::GlobalArgs;
@@ -90,6 +91,7 @@ async fn confirm_restore(
     args: &RestoreArgs,
     run: &CommandRun,
 ) -> Result<(Observed, ConfirmedRestore), CommandError> {
+    Box::pin(wait_for_recovery(&run.session)).await?;
     let observed = observe_all(&run.session).await?;
     let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
     for (store, restore) in &unfinished {
