@@ -16,15 +16,20 @@
     <module>connect</module>
     <module>flink</module>
     <module>hbase</module>
+    <module>hdfs</module>
+    <module>kafka</module>
     <module>spark</module>
+    <module>zookeeper</module>
   </modules>
 
   <!-- tests/catalog/programs.rs compares all versions with the lock files. -->
   <properties>
     <flink.version>2.3.0</flink.version>
     <hbase.version>2.6.4</hbase.version>
+    <hdfs.version>3.4.3</hdfs.version>
     <kafka.version>4.4.0</kafka.version>
     <spark.version>4.3.0</spark.version>
+    <zookeeper.version>3.9.6</zookeeper.version>
 
     <maven.compiler.release>11</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -38,8 +43,10 @@
       <properties>
         <flink.version>2.2.1</flink.version>
         <hbase.version>2.5.10</hbase.version>
+        <hdfs.version>3.3.6</hdfs.version>
         <kafka.version>3.9.1</kafka.version>
         <spark.version>3.5.10</spark.version>
+        <zookeeper.version>3.6.2</zookeeper.version>
         <output>${project.basedir}/../../target/maven/oldest</output>
       </properties>
     </profile>

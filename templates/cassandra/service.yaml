@@ -1,6 +1,6 @@
 title: Apache Cassandra
 description: a database for many writes, in which every server is equal
-needs: [java]
+needs: [java, ecj]
 versions:
   "5.0.9": { requires: { java: "11" }, at_most: { java: "17" }, values: { jamm: "0.4.0" } }
 package:
@@ -120,6 +120,7 @@ roles:
       - { template: files/nodetool.sh.j2, path: "{{ paths.config }}/nodetool.sh", on_change: nothing }
       - { template: files/password.j2, path: "{{ paths.config }}/password", mode: "0600", on_change: nothing }
       - { template: programs/cql.pl, path: "{{ paths.config }}/cql.pl", on_change: nothing }
+      - { template: programs/is-listening.pl, path: "{{ paths.config }}/is-listening.pl", on_change: nothing }
       - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
       - { template: programs/Backup.java, path: "{{ paths.config }}/Backup.java", on_change: nothing }
       - { template: files/earlier-members.j2, path: "{{ paths.config }}/earlier-members", on_change: nothing }

@@ -1,13 +1,13 @@
 title: Kafka Connect
 description: carries data into and out of Kafka, without code
 # The workers run from Kafka's own jars, and so always have its version.
-needs: [java, { service: kafka, package: true }]
+needs: [java, ecj, { service: kafka, package: true }]
 uses: [kafka.bootstrap, kafka.secure]
 versions:
   "1": { requires: { kafka: "3.9" } }
 package:
   link: /opt/connect
-  # What the two built-in connectors need: a Java compiler, and PostgreSQL's driver.
+  # PostgreSQL's driver, for the built-in sink.
   sources: [{ maven: { lock: "packages/{{ version }}.lock", into: lib } }]
 config:
   known_keys: config.txt

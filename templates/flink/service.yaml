@@ -2,6 +2,7 @@ title: Apache Flink
 description: processes streams of messages as they arrive
 needs:
   - java
+  - ecj
   - { service: zookeeper, when: { standby: true, storage: hdfs }, or_if_present: true }
   - { service: hdfs, when: { storage: hdfs } }
 versions:
@@ -28,10 +29,6 @@ package:
               - share/hadoop/client/hadoop-client-api-*.jar
               - share/hadoop/client/hadoop-client-runtime-*.jar
               - share/hadoop/common/lib/commons-logging-*.jar
-            into: lib
-          # The smallest archive with the locked Java compiler, which is ecj 3.33.0 under another name.
-          - url: "https://archive.apache.org/dist/tomcat/tomcat-10/v10.1.48/bin/apache-tomcat-10.1.48.tar.gz"
-            take: [lib/ecj-4.27.jar]
             into: lib
 config:
   known_keys: config.txt
@@ -119,7 +116,7 @@ roles:
       - { template: files/client.yaml.j2, path: "{{ paths.config }}/tools/config.yaml", on_change: nothing }
       - { template: programs/FlinkAgent.java, path: "{{ paths.config }}/tools/FlinkAgent.java", on_change: nothing }
       - { template: programs/FlinkSqlJob.java, path: "{{ paths.config }}/tools/FlinkSqlJob.java", on_change: nothing }
-      - { template: programs/get.pl, path: "{{ paths.config }}/tools/get.pl", on_change: nothing }
+      - { template: _lib/http-get.pl, path: "{{ paths.config }}/tools/http-get.pl", on_change: nothing }
       - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: _lib/programs/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/programs/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
@@ -129,7 +126,6 @@ roles:
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
-      - { template: _lib/sync-writes.pl, path: "{{ paths.config ~ '/tools/sync-writes.pl' if service.storage == 'local' else '' }}", on_change: nothing }
       - template: files/java.sh.j2
         path: "{{ paths.config ~ '/resuming/bin/java' if instance.role == 'jobmanager' and services.zookeeper is undefined else '' }}"
         mode: "0755"

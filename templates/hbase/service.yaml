@@ -1,6 +1,6 @@
 title: Apache HBase
 description: a database for very large tables, on top of HDFS
-needs: [java, zookeeper, { service: hdfs, when: { storage: hdfs } }]
+needs: [java, ecj, zookeeper, { service: hdfs, when: { storage: hdfs } }]
 versions:
   # An ordinary roll: masters and region servers of both lines work together.
   # `webapps`: whether the jars have the folders of the web pages, without which no server starts.
@@ -9,18 +9,12 @@ versions:
   "2.5.10": { no_upgrade_from: *older, values: { webapps: "yes" } }
 package:
   link: /opt/hbase
-  checksums: packages/checksums.txt
   file_names: ["hbase-{{ version }}-hadoop3-bin.tar.gz"]
   sources:
     - maven: { lock: "packages/{{ version }}.lock", into: lib }
-    - archives:
-        parts:
-          - url: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz"
-            sums: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz.sha512"
-          # The smallest archive with the locked Java compiler, which is ecj 3.33.0 under another name.
-          - url: "https://archive.apache.org/dist/tomcat/tomcat-10/v10.1.48/bin/apache-tomcat-10.1.48.tar.gz"
-            take: [lib/ecj-4.27.jar]
-            into: lib
+    - archive:
+        url: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz"
+        sums: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz.sha512"
 config:
   known_keys: config.txt
   reserved:

@@ -1,6 +1,6 @@
 title: Apache Hadoop HDFS
 description: Hadoop's file system, which spreads large files over hosts
-needs: [java, { service: zookeeper, when: { pair: true } }]
+needs: [java, ecj, { service: zookeeper, when: { pair: true } }]
 versions:
   # `layout` is the format of a NameNode's files: `layoutVersion` in its `current/VERSION`.
   "3.4.3": { upgrade_from: ["3.3"], values: { layout: "-67" } }
@@ -196,6 +196,7 @@ roles:
       - { template: files/no-wadl.properties, path: "{{ paths.config }}/com/sun/research/ws/wadl/jaxb.properties", on_change: nothing }
       - { template: files/reload.sh.j2, path: "{{ paths.config }}/namenode/reload.sh", on_change: nothing }
       - { template: files/upgraded.sh.j2, path: "{{ paths.config }}/namenode/upgraded.sh", on_change: nothing }
+      - { template: _lib/http-get.pl, path: "{{ paths.config }}/namenode/http-get.pl", on_change: nothing }
       - { template: files/excluded.j2, path: "{{ paths.config }}/namenode/excluded", on_change: reload }
       - *site
       - *core
@@ -262,7 +263,11 @@ roles:
       - *client-log
       - *client-run
       - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
-      - { template: programs/backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }
+      - { template: programs/HdfsBackup.java, path: "{{ paths.config }}/src/HdfsBackup.java", on_change: nothing }
+      - { template: programs/DumpedEntry.java, path: "{{ paths.config }}/src/DumpedEntry.java", on_change: nothing }
+      - { template: programs/StagedFiles.java, path: "{{ paths.config }}/src/StagedFiles.java", on_change: nothing }
+      - { template: _lib/programs/BackupScope.java, path: "{{ paths.config }}/src/BackupScope.java", on_change: nothing }
+      - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
     # A file keeps the copies that were wanted as it was written: with few DataNodes, fewer.
     init: [{ name: copies, hook: hooks/copies.sh, after_start: true, within: 3600 }]
     run: *run

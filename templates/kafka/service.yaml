@@ -3,7 +3,7 @@ description: stores streams of messages for producers and consumers
 suggested: true
 variants:
   kraft: { description: the same with its own controllers (KRaft) instead of ZooKeeper, settings: { mode: kraft } }
-needs: [java, { service: zookeeper, when: { mode: &zookeeper [zookeeper, controllers-beside, both, brokers-moved] } }]
+needs: [java, ecj, { service: zookeeper, when: { mode: &zookeeper [zookeeper, controllers-beside, both, brokers-moved] } }]
 versions:
   # The tools' main classes moved from the Scala core to a jar of their own, one after the other.
   # Which version may follow which: https://kafka.apache.org/39/getting-started/upgrade
@@ -360,6 +360,9 @@ roles:
       - &tools-log { template: files/tools-log4j.properties.j2, path: "{{ paths.config ~ '/tools/log4j.properties' if release.log == 'log4j.properties' else '' }}", on_change: nothing }
       - &tools-log2 { template: files/tools-log4j2.properties.j2, path: "{{ paths.config ~ '/tools/log4j2.properties' if release.log == 'log4j2.properties' else '' }}", on_change: nothing }
       - &format-file { template: files/format.sh.j2, path: "{{ paths.config ~ '/' ~ instance.unit ~ '-format.sh' if service.mode in ['kraft', 'brokers-moved'] or instance.role == 'controller' else '' }}", on_change: nothing }
+      - &readdress-script { template: files/readdress.sh.j2, path: "{{ paths.config ~ '/src/readdress.sh' if service.mode != 'zookeeper' else '' }}", on_change: nothing }
+      - &readdress-source { template: programs/Readdress.java, path: "{{ paths.config ~ '/src/Readdress.java' if service.mode != 'zookeeper' else '' }}", on_change: nothing }
+      - &record-package { template: programs/RecordPackage.java, path: "{{ paths.config ~ '/src/RecordPackage.java' if service.mode != 'zookeeper' else '' }}", on_change: nothing }
       - &move-file { template: files/metadata.sh.j2, path: "{{ paths.config ~ '/metadata.sh' if release.moves and 'zookeeper' in services else '' }}", on_change: nothing }
     init: [{ name: format, hook: hooks/format.sh, when: { mode: *controllers }, each_folder: true }]
     scale: { option: controllers }
@@ -449,6 +452,9 @@ roles:
       - *tools-log
       - *tools-log2
       - *format-file
+      - *readdress-script
+      - *readdress-source
+      - *record-package
       - *move-file
     # Brokers have a copy of the controllers' log, and find them by it.
     readdress_hook: hooks/readdress.sh

@@ -2,6 +2,7 @@ title: Apache Spark
 description: processes large data sets in batches, with SQL or Python
 needs:
   - java
+  - ecj
   - { service: zookeeper, when: { standby: true }, or_if_present: true }
   - { service: hdfs, when: { storage: hdfs } }
   - { service: python, when: { python: true } }
@@ -25,10 +26,6 @@ package:
           - url: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz"
             sums: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz.sha512"
             take: ["jars/*.jar"]
-            into: jars
-          # The smallest archive with the locked Java compiler, which is ecj 3.33.0 under another name.
-          - url: "https://archive.apache.org/dist/tomcat/tomcat-10/v10.1.48/bin/apache-tomcat-10.1.48.tar.gz"
-            take: [lib/ecj-4.27.jar]
             into: jars
 config:
   known_keys: config.txt
@@ -152,7 +149,6 @@ roles:
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
-      - { template: _lib/sync-writes.pl, path: "{{ paths.config ~ '/tools/sync-writes.pl' if service.storage == 'local' else '' }}", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
     init:
       - { name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }

@@ -1,6 +1,6 @@
 title: Apache ZooKeeper
 description: elects leaders and keeps metadata for other services
-needs: [java]
+needs: [java, ecj]
 versions:
   # An ordinary roll: servers of both understand each other, and the newer one reads the older one's files.
   "3.8.7": &line-3-8
@@ -105,7 +105,10 @@ roles:
       - { template: files/tools-log4j.properties.j2, path: "{{ paths.config ~ '/tools/log4j.properties' if release.log == 'log4j.properties' else '' }}", on_change: nothing }
       - { template: files/session.sh.j2, path: "{{ paths.config }}/session.sh", on_change: nothing }
       - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
-      - { template: programs/backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }
+      - { template: programs/ZooKeeperBackup.java, path: "{{ paths.config }}/src/ZooKeeperBackup.java", on_change: nothing }
+      - { template: programs/DumpedNode.java, path: "{{ paths.config }}/src/DumpedNode.java", on_change: nothing }
+      - { template: _lib/programs/BackupScope.java, path: "{{ paths.config }}/src/BackupScope.java", on_change: nothing }
+      - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
       - { template: files/myid.j2, path: "{{ instance.data[0] }}/myid" }
       # Without it an empty server does not vote before it has caught up: only the first ones get it.
       - { template: files/initialize.j2, path: "{{ instance.data[0] }}/initialize", on_change: nothing, first_start_only: true }

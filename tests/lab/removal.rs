@@ -203,7 +203,6 @@ pub fn hbase_finds_its_tables_in_hdfs_again_until_they_are_deleted(lab: &mut Lab
 }
 
 /// With security, ACLs let only Kafka delete its nodes. A new Kafka would not start on the old ones.
-/// A host without `openssl` is told to install it, and the next run continues.
 pub fn a_secured_kafka_is_deleted_with_its_nodes_and_begins_anew(lab: &mut Lab) {
     const ZOOKEEPER: &str = "security: on\nservices:\n  zookeeper: { servers: [pi1] }\n";
     const BROKER: &str = "  kafka: { brokers: [pi2] }\n";
@@ -213,7 +212,7 @@ pub fn a_secured_kafka_is_deleted_with_its_nodes_and_begins_anew(lab: &mut Lab) 
             "grep cluster.id /var/lib/kafka/broker/meta.properties",
         )
     };
-    lab.recreate_hosts_with_packages("openssl");
+    lab.reset_hosts();
     let cli = Cli::new();
     deploy(&cli, &[ZOOKEEPER, BROKER], &[]);
     let id = read_id(lab);
@@ -222,14 +221,6 @@ pub fn a_secured_kafka_is_deleted_with_its_nodes_and_begins_anew(lab: &mut Lab) 
     lab.on("pi2", "! test -e /etc/kafka");
     deploy(&cli, &[ZOOKEEPER, BROKER], &[]);
     assert_eq!(read_id(lab), id);
-
-    lab.on("pi1", "mv /usr/bin/openssl /root/");
-    let inventory = cli.write_inventory(&Inventory::new().with_services(ZOOKEEPER));
-    let delete = ["--yes", "--delete-data", "kafka"];
-    cli.run(&[&["deploy", path_str(&inventory)], &delete[..]].concat())
-        .assert_code(1)
-        .assert_contains(&["pi1", "run `sudo apt-get install openssl` on this host"]);
-    lab.on("pi1", "mv /root/openssl /usr/bin/");
 
     deploy(&cli, &[ZOOKEEPER], &["--delete-data", "kafka"]);
     assert_eq!(list_traces(lab, "pi2", "kafka|KAFKA"), [""; 0]);

@@ -184,7 +184,7 @@ fn run_hbase_client(cli: &Cli, arguments: &str) {
     let source = project_path("tests/lab/hadoop/Rows.java");
     let script = format!(
         "export SDTD_INSTANCE=x; . local/tried/n1/etc/hbase/tools/run.sh
-         CLASSES=$(compile_java \"$JAVA\" \"$JARS\" \"$PWD\" '{}')
+         CLASSES=$(compile_java \"$JARS\" \"$PWD\" '{}')
          run Rows {arguments}",
         source.display()
     );

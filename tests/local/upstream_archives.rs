@@ -86,12 +86,8 @@ pub fn hdfs_and_hbase_start_from_archives() {
     let cli = Cli::new();
     let _cluster = deploy_from_archives(&cli, &services, &[], &services);
 
-    // The hooks that move regions are compiled on the host, and upstream's archive has no compiler.
-    let mut compile = cli.shell(
-        "cd local/tried/n1/etc/hbase/tools && sh run.sh org.eclipse.jdt.internal.compiler.batch.Main \
-         -11 -proc:none -nowarn -d none Balancer.java",
-    );
-    run_with_timeout(&mut compile, 300).assert_success();
+    // The backup hooks are compiled on the host, against the jars in upstream's folders.
+    run_without_tools(&cli, &["backup", "--to", "saved"]);
 }
 
 // The verification of a deploy runs a job on each engine.

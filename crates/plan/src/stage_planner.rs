@@ -27,7 +27,9 @@ use crate::operations::clean_up::{
 use crate::operations::data_lists::{DataFolderLists, push_data_folder_records};
 use crate::operations::destroy::{DataRemoval, push_leaving_host_cleanup, removal_batch};
 use crate::operations::firewall::push_firewall_changes;
-use crate::operations::host_preparation::{RecordTexts, push_host_preparation, record_texts};
+use crate::operations::host_preparation::{
+    RecordTexts, push_host_preparation, push_ledger_repair, record_texts,
+};
 use crate::operations::obsolete_roles::push_obsolete_role_removal;
 use crate::operations::package_installation::push_package_installation;
 use crate::operations::replaced_hosts::push_replaced_host_shutdown;
@@ -229,6 +231,7 @@ fn stage_waves(
     let mut found = FoundOperations::default();
 
     let first_records = records_at_start(stage)?;
+    push_ledger_repair(stage, &mut found);
     push_host_preparation(stage, &first_records, &mut found)?;
     push_replaced_host_shutdown(stage, &mut found);
     let previous = push_rollback_state(stage, &mut found);

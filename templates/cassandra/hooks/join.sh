@@ -3,10 +3,7 @@
 # server copies its share of the data when it starts, and only one at a time may do so: each waits for those before it.
 cql() { perl "$SDTD_CONFIG/cql.pl" "$@"; }
 accepts_clients() { cql "$1" ONE "select bootstrapped from system.local" >/dev/null 2>&1; }
-accepts_servers() {
-    perl -MIO::Socket::INET -e 'exit !IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => $ARGV[1], Timeout => 5)' \
-        "$1" "$SDTD_PORT_PEER"
-}
+accepts_servers() { perl "$SDTD_CONFIG/is-listening.pl" "$1" "$SDTD_PORT_PEER"; }
 address_of() { getent ahostsv4 "$1" | awk '{ print $1; exit }'; }
 
 seeds=$(sed -n 's/^seeds=//p' "$SDTD_CONFIG/seeds.properties")

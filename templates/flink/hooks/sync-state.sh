@@ -3,4 +3,5 @@
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 storage=${JOB_STORAGE#file://}
-mkdir -p "$storage" && find "$storage" -type d -exec perl "$TOOLS/sync-writes.pl" {} +
+mkdir -p "$storage" || exit
+make_synchronous "$storage" -type d

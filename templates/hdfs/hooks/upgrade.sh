@@ -10,12 +10,8 @@ has_rollback_image() { ls "${SDTD_DATA%%:*}"/current/fsimage_rollback_* >/dev/nu
 
 # Prints a text attribute of the NameNode at an address; nothing if it does not answer.
 attribute_at() { # ADDRESS BEAN::ATTRIBUTE
-    perl -MIO::Socket::INET -e '
-        alarm 20;
-        my $socket = IO::Socket::INET->new($ARGV[0]) or exit;
-        my $name = $ARGV[1] =~ s/.*:://r;
-        print $socket "GET /jmx?get=Hadoop:service=NameNode,name=$ARGV[1] HTTP/1.0\r\n\r\n";
-        /"$name" : "([\w.]+)/ and print $1 while <$socket>' "$1:$SDTD_PORT_NAMES_HTTP" "$2"
+    perl "$SDTD_CONFIG/namenode/http-get.pl" "$1:$SDTD_PORT_NAMES_HTTP" "/jmx?get=Hadoop:service=NameNode,name=$2" |
+        sed -n "s/.*\"${2#*::}\" : \"\([[:alnum:]_.]*\).*/\1/p"
 }
 
 # A NameNode refuses writes until 30 s after the DataNodes have reported. With a single one, the verification would

@@ -48,7 +48,7 @@ public final class SparkAgent extends JobAgent {
         if (run.kind.equals("sql")) {
             run.readScript();
         } else if (run.kind.equals("py")) {
-            runProcess(new ProcessBuilder("python3", "-c", "import sys; sys.tracebacklimit = 0; compile(sys.stdin.buffer.read(), 'job.py', 'exec')"), run.readScript());
+            checkPythonSyntax(run.readScript());
         }
         long driverMb = JavaUtils.byteStringAsMb(config.getProperty("spark.driver.memory"));
         long executorMb = JavaUtils.byteStringAsMb(config.getProperty("spark.executor.memory"));
@@ -59,6 +59,17 @@ public final class SparkAgent extends JobAgent {
         if (!fitsOnTwo && offers.get(0) < driverMb + executorMb) {
             throw new Refusal("its driver needs " + driverMb + " MiB and an executor " + executorMb + " MiB, but the workers offer "
                 + offers.subList(0, offers.size() - 2) + " MiB: add a worker, or raise `heap:` of spark");
+        }
+    }
+
+    /** Throws with Python's message if the script does not compile. */
+    private static void checkPythonSyntax(String script) throws Exception {
+        var work = Files.createTempDirectory("check");
+        try {
+            Files.writeString(work.resolve("job.py"), script);
+            runProcess(new ProcessBuilder("python3", "-m", "py_compile", "job.py").directory(work.toFile()));
+        } finally {
+            FileUtils.deleteQuietly(work.toFile());
         }
     }
 
@@ -81,7 +92,7 @@ public final class SparkAgent extends JobAgent {
             }
             var submit = prepareClient("SparkSubmit", "--deploy-mode", "cluster", "--supervise", "--properties-file", config.toString(), "--class", name, jar.toString());
             submit.command().addAll(run.resolveArguments());
-            runProcess(submit, "");
+            runProcess(submit);
         } finally {
             FileUtils.deleteQuietly(work.toFile());
         }
@@ -305,12 +316,10 @@ public final class SparkAgent extends JobAgent {
         return client;
     }
 
-    /** Runs a process with this input to its end; throws with its output if it fails. */
-    private static void runProcess(ProcessBuilder builder, String input) throws Exception {
+    /** Runs a process to its end; throws with its output if it fails. */
+    private static void runProcess(ProcessBuilder builder) throws Exception {
         var process = builder.redirectErrorStream(true).start();
-        try (var stream = process.getOutputStream()) {
-            stream.write(input.getBytes(UTF_8));
-        }
+        process.getOutputStream().close();
         var output = new String(process.getInputStream().readAllBytes(), UTF_8);
         if (process.waitFor() != 0) {
             throw new Refusal(output);

@@ -66,7 +66,7 @@ pub fn client_script(args: &str) -> String {
     format!(
         "export SDTD_INSTANCE=x; mkdir -p /tmp/rows && cd /tmp/rows && . /etc/hbase/tools/run.sh && JAVA=/opt/java/bin/java && \
          if [ ! -e Rows.class ]; then printf '%s' {source} >Rows.java && \
-         $JAVA -cp \"$JARS\" org.eclipse.jdt.internal.compiler.batch.Main -11 -nowarn Rows.java; fi && \
+         $JAVA -cp \"$COMPILER_JARS:$JARS\" org.eclipse.jdt.internal.compiler.batch.Main -11 -nowarn Rows.java; fi && \
          $JAVA -Xmx128m -cp \"/tmp/rows:$CONF:$JARS\" Rows {args}"
     )
 }

@@ -28,6 +28,34 @@ use super::{Dependency, FoundOperations, Operation, OperationKind};
 /// The text of each host's `record.json`, in which it keeps what the cluster consists of.
 pub type RecordTexts = BTreeMap<HostName, String>;
 
+/// Adds the operation that writes each ledger that is damaged, or that an earlier version did not have.
+pub(crate) fn push_ledger_repair(stage: &StageContext<'_>, found: &mut FoundOperations) {
+    let mut batches = Vec::new();
+    for (host, facts) in stage.context.listed_hosts_with_facts() {
+        let Some(ledger) = facts.ledger.as_ref().filter(|_| facts.is_ledger_derived) else {
+            continue;
+        };
+
+        // The facts have only the entries of a damaged ledger. Garbled text stands for any content.
+        let paths = HostPaths::new(stage.context.cluster, host);
+        let path = paths.ledger_file();
+        let is_damaged = facts.damaged_files.contains(&path);
+        let mut steps = StepCollector::default();
+        steps.steps.push(Step::File {
+            path,
+            before: is_damaged.then(|| "\0".to_owned()),
+            after: ledger.to_text(),
+            owner: system_file_owner(&paths),
+            mode: "0644".to_owned(),
+            is_internal: false,
+        });
+        batches.extend(found.batch_on(&host.name, steps));
+    }
+
+    let kind = OperationKind::RepairLedgers;
+    found.push(Operation::on_hosts(kind, "list sdtd's own files", batches));
+}
+
 /// Adds the operation that prepares the hosts, and gives them these records.
 ///
 /// # Errors
@@ -163,19 +191,6 @@ fn preparation_steps(
     }
 
     steps.add_folder(facts, &sdtd_folder(paths.state_folder()), root.as_ref());
-    if let Some(ledger) = facts.ledger.as_ref().filter(|_| facts.is_ledger_derived) {
-        // The facts have only the entries of a damaged ledger. Garbled text stands for any content.
-        let path = paths.ledger_file();
-        let is_damaged = facts.damaged_files.contains(&path);
-        steps.steps.push(Step::File {
-            path,
-            before: is_damaged.then(|| "\0".to_owned()),
-            after: ledger.to_text(),
-            owner: root.clone(),
-            mode: "0644".to_owned(),
-            is_internal: false,
-        });
-    }
     push_restore_list_repair(stage, &paths, facts, &mut steps);
 
     // Before the record, which says that the secrets exist.

@@ -65,6 +65,8 @@ use crate::desired::compare::StepCollector;
 /// from [`Self::StopInstances`] to [`Self::RecordDataFolders`] are repeated for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum OperationKind {
+    /// Replace damaged or missing ledgers. This is first, since any new file appends to the ledger.
+    RepairLedgers,
     /// Save the state to which a rollback returns, if the change adds services. Once the records
     /// name these, an interrupted run could no longer tell that they are new.
     SaveAddedServices,
@@ -183,7 +185,8 @@ impl OperationKind {
     /// Returns the section of a plan to which operations of this kind belong.
     pub fn section(self) -> PlanSection {
         match self {
-            Self::SaveAddedServices
+            Self::RepairLedgers
+            | Self::SaveAddedServices
             | Self::FixHosts
             | Self::PrepareHosts
             | Self::SwitchOffReplacedHosts

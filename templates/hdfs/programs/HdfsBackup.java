@@ -1,0 +1,284 @@
+// Written by sdtd; it is overwritten by the next deploy.
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.BufferedInputStream;
+import java.io.BufferedOutputStream;
+import java.io.EOFException;
+import java.io.FileDescriptor;
+import java.io.FileNotFoundException;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.OutputStream;
+import java.io.PrintStream;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.hdfs.DistributedFileSystem;
+import org.apache.hadoop.hdfs.HdfsConfiguration;
+import org.apache.hadoop.hdfs.client.HdfsDataInputStream;
+
+/**
+ * The backup hook for the files in HDFS: HdfsBackup dump|count|stage|swap|discard EXCLUDED-PATH…
+ *
+ * <p>A dump has a {@link DumpedEntry} for each directory and file, parents first, and then the line END. A file's content
+ * follows its line. Hadoop's own shell can't put many files into one stream.
+ */
+public final class HdfsBackup {
+    private static final Path ROOT = new Path("/");
+    private static final String SNAPSHOTS = "/.snapshot";
+    private static final String SNAPSHOT_PREFIX = "sdtd-backup-";
+    /** An older snapshot is left over from a backup whose host has died. */
+    private static final Duration MAX_SNAPSHOT_AGE = Duration.ofHours(48);
+    private static final Duration SAFE_MODE_TIMEOUT = Duration.ofSeconds(90);
+    private static final int BUFFER_BYTES = 1 << 16;
+
+    private interface EntryVisitor {
+        void visit(String path, FileStatus status) throws Exception;
+    }
+
+    private final DistributedFileSystem files;
+    private final BackupScope scope;
+    private final Map<String, Long> counts = new TreeMap<>();
+    private final Digests digests = new Digests();
+    private final byte[] buffer = new byte[BUFFER_BYTES];
+
+    private HdfsBackup(DistributedFileSystem files, BackupScope scope) {
+        this.files = files;
+        this.scope = scope;
+    }
+
+    public static void main(String[] arguments) throws Exception {
+        System.setErr(new PrintStream(new FileOutputStream(FileDescriptor.err), true, UTF_8));
+        var configuration = new HdfsConfiguration();
+        // The shutdown hook that deletes the snapshot still needs the client.
+        configuration.setBoolean("fs.automatic.close", false);
+        try {
+            var scope = new BackupScope(List.of(arguments).subList(1, arguments.length), StagedFiles.WORK);
+            new HdfsBackup((DistributedFileSystem) FileSystem.get(configuration), scope).run(arguments[0]);
+        } catch (IOException error) {
+            System.err.println(summarize(error));
+            System.exit(2);
+        }
+    }
+
+    private void run(String action) throws Exception {
+        if (!action.equals("count")) {
+            waitUntilWritable();
+        }
+        var staged = new StagedFiles(files, scope);
+        switch (action) {
+            case "dump":
+                dump();
+                break;
+            case "stage":
+                staged.reset();
+                stage(new BufferedInputStream(System.in, BUFFER_BYTES));
+                break;
+            case "swap":
+                staged.swap();
+                break;
+            case "discard":
+                staged.discard();
+                break;
+            default:
+                visitEntries("", "", (path, status) -> {
+                    if (status.isFile()) {
+                        countFile(path, status.getLen());
+                    }
+                });
+        }
+        counts.forEach((name, count) -> System.err.println(digests.formatCount(name, count)));
+    }
+
+    /** A NameNode is in safe mode for some time after its start. If it stays so, the first write reports that. */
+    private void waitUntilWritable() throws IOException, InterruptedException {
+        var deadline = Instant.now().plus(SAFE_MODE_TIMEOUT);
+        while (files.isInSafeMode() && Instant.now().isBefore(deadline)) {
+            Thread.sleep(1000);
+        }
+    }
+
+    private void dump() throws Exception {
+        var root = createSnapshot();
+        try (var output = new BufferedOutputStream(new FileOutputStream(FileDescriptor.out), BUFFER_BYTES)) {
+            visitEntries(root, "", (path, status) -> dumpEntry(root, path, status, output));
+            output.write("END\n".getBytes(UTF_8));
+        }
+    }
+
+    /** Writes a file or directory to a dump, and counts and hashes it. */
+    private void dumpEntry(String root, String path, FileStatus status, OutputStream dump) throws Exception {
+        try (var content = status.isFile() ? (HdfsDataInputStream) files.open(status.getPath()) : null) {
+            var entry = new DumpedEntry();
+            entry.isFile = status.isFile();
+            entry.path = path;
+            entry.owner = status.getOwner();
+            entry.group = status.getGroup();
+            entry.permission = status.getPermission().toShort();
+            entry.modified = status.getModificationTime();
+            if (entry.isFile) {
+                // The NameNode does not know the length of a file that is still open.
+                entry.length = content.getVisibleLength();
+                countFile(path, entry.length);
+            }
+            if (status.hasAcl()) {
+                System.err.println("@warning the ACL of " + DumpedEntry.encode(path) + " is left out");
+            }
+
+            dump.write(entry.format().getBytes(UTF_8));
+            // A restore does not replace a directory in which services work, so its attributes may differ afterwards.
+            var digest = scope.isAncestorOfExcluded(path) ? OutputStream.nullOutputStream() : openDigest(path);
+            digest.write(entry.formatForDigest().getBytes(UTF_8));
+            copyContent(content, entry, dump, digest);
+        } catch (FileNotFoundException deletedMeanwhile) {
+            if (!root.isEmpty()) {
+                throw deletedMeanwhile;
+            }
+        }
+    }
+
+    /** Loads a dump beside the live files, and reads it back. Files get this cluster's replication factor. */
+    private void stage(InputStream dump) throws Exception {
+        var directories = new ArrayList<DumpedEntry>();
+        for (String line; !(line = readLine(dump)).equals("END"); ) {
+            var entry = DumpedEntry.parse(line);
+            var path = new Path(StagedFiles.STAGED + entry.path);
+            if (entry.isFile) {
+                try (var output = files.create(path)) {
+                    copyContent(dump, entry, output);
+                }
+                files.setTimes(path, entry.modified, -1);
+            } else {
+                files.mkdirs(path);
+                directories.add(entry);
+            }
+            files.setPermission(path, new FsPermission(entry.permission));
+            files.setOwner(path, entry.owner, entry.group);
+        }
+        // Last, since each new child changes the time of its directory.
+        for (var entry : directories) {
+            files.setTimes(new Path(StagedFiles.STAGED + entry.path), entry.modified, -1);
+        }
+
+        visitEntries(StagedFiles.STAGED, "", (path, status) -> dumpEntry(StagedFiles.STAGED, path, status, OutputStream.nullOutputStream()));
+        System.err.println("@staged");
+    }
+
+    /** Visits everything below {@code root + directory}, parents first, with its path relative to {@code root}. */
+    private void visitEntries(String root, String directory, EntryVisitor visitor) throws Exception {
+        FileStatus[] children;
+        try {
+            children = files.listStatus(new Path(root + directory + "/"));
+        } catch (FileNotFoundException deletedMeanwhile) {
+            if (!root.isEmpty()) {
+                throw deletedMeanwhile;
+            }
+            return;
+        }
+        for (var status : children) {
+            var path = directory + "/" + status.getPath().getName();
+            if (!scope.excludes(path)) {
+                visitor.visit(path, status);
+                if (status.isDirectory()) {
+                    visitEntries(root, path, visitor);
+                }
+            }
+        }
+    }
+
+    /** Creates a snapshot of all files that lasts as long as this process, and returns its path; empty if HDFS refuses. */
+    private String createSnapshot() {
+        var name = SNAPSHOT_PREFIX + Instant.now().getEpochSecond() + "-" + ProcessHandle.current().pid();
+        try {
+            // If the user has allowed snapshots of the root, that must outlast this backup.
+            boolean isAllowedByUser = files.getFileStatus(ROOT).isSnapshotEnabled() && !deleteStaleSnapshots();
+            Runtime.getRuntime().addShutdownHook(new Thread(() -> releaseSnapshot(name, !isAllowedByUser)));
+            files.allowSnapshot(ROOT);
+            files.createSnapshot(ROOT, name);
+            return SNAPSHOTS + "/" + name;
+        } catch (IOException refused) {
+            System.err.println("@warning files that change during the backup can be missing, since there is no snapshot: " + summarize(refused));
+            return "";
+        }
+    }
+
+    /** Deletes the snapshots of backups that have died, and returns whether any other backup had left a snapshot. */
+    private boolean deleteStaleSnapshots() throws IOException {
+        boolean isFound = false;
+        for (var snapshot : files.listStatus(new Path(SNAPSHOTS))) {
+            var name = snapshot.getPath().getName();
+            if (name.matches(SNAPSHOT_PREFIX + "\\d+-\\d+")) {
+                isFound = true;
+                var created = Instant.ofEpochSecond(Long.parseLong(name.substring(SNAPSHOT_PREFIX.length(), name.lastIndexOf('-'))));
+                if (created.plus(MAX_SNAPSHOT_AGE).isBefore(Instant.now())) {
+                    files.deleteSnapshot(ROOT, name);
+                }
+            }
+        }
+        return isFound;
+    }
+
+    private void releaseSnapshot(String name, boolean disallowsSnapshots) {
+        try {
+            if (files.exists(new Path(SNAPSHOTS, name))) {
+                files.deleteSnapshot(ROOT, name);
+            }
+            // While another backup has a snapshot, that backup will do this.
+            if (disallowsSnapshots && files.getFileStatus(ROOT).isSnapshotEnabled() && files.listStatus(new Path(SNAPSHOTS)).length == 0) {
+                files.disallowSnapshot(ROOT);
+            }
+        } catch (IOException error) {
+            System.err.println("@warning the snapshot " + name + " may be left: " + summarize(error));
+        }
+    }
+
+    private void countFile(String path, long length) {
+        counts.merge(nameCount(path, "files"), 1L, Long::sum);
+        counts.merge(nameCount(path, "bytes"), length, Long::sum);
+    }
+
+    private OutputStream openDigest(String path) throws Exception {
+        counts.putIfAbsent(nameCount(path, "files"), 0L);
+        return digests.streamOf(nameCount(path, "files"));
+    }
+
+    private static String nameCount(String path, String unit) {
+        return DumpedEntry.encode(BackupScope.topLevelOf(path)) + " " + unit;
+    }
+
+    private void copyContent(InputStream input, DumpedEntry entry, OutputStream... outputs) throws IOException {
+        for (long left = entry.length; left > 0; ) {
+            int count = input.read(buffer, 0, (int) Math.min(left, buffer.length));
+            if (count < 0) {
+                throw new EOFException("the content of " + entry.path + " ends too early");
+            }
+            for (var output : outputs) {
+                output.write(buffer, 0, count);
+            }
+            left -= count;
+        }
+    }
+
+    private static String readLine(InputStream dump) throws IOException {
+        var line = new StringBuilder();
+        for (int next; (next = dump.read()) != '\n'; line.append((char) next)) {
+            if (next < 0) {
+                throw new EOFException("the dump ends too early");
+            }
+        }
+        return line.toString();
+    }
+
+    /** Returns the message without the NameNode's stack trace, which follows its first line. */
+    private static String summarize(IOException error) {
+        return String.valueOf(error.getMessage()).lines().findFirst().orElse(error.toString());
+    }
+}

@@ -1,0 +1,112 @@
+// Written by sdtd; it is overwritten by the next deploy.
+import java.io.FileNotFoundException;
+import java.io.IOException;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Deque;
+import java.util.List;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.permission.FsPermission;
+
+/** The files that a restore has loaded beside the live ones, and their swap by renaming. */
+final class StagedFiles {
+    static final String WORK = "/sdtd-staged";
+    static final String STAGED = WORK + "/new";
+    /** Where a swap puts the files that it replaces. */
+    static final String REPLACED = WORK + "/old";
+
+    private final FileSystem files;
+    private final BackupScope scope;
+
+    StagedFiles(FileSystem files, BackupScope scope) {
+        this.files = files;
+        this.scope = scope;
+    }
+
+    /** Begins with an empty staging directory, which only the superuser can enter. */
+    void reset() throws IOException {
+        discard();
+        files.mkdirs(new Path(WORK), new FsPermission((short) 0700));
+        files.mkdirs(new Path(STAGED));
+    }
+
+    /** Replaces each top-level path that is staged. If a rename fails, those before it are undone. */
+    void swap() throws IOException {
+        if (!exists(STAGED)) {
+            throw new IOException("nothing is staged");
+        }
+        var renames = new ArrayList<String[]>();
+        for (var top : listChildren(STAGED, "")) {
+            listRenamable("", top).forEach(path -> renames.add(new String[] {path, REPLACED + path}));
+            listRenamable(STAGED, top).forEach(path -> renames.add(new String[] {STAGED + path, path}));
+        }
+
+        Deque<String[]> done = new ArrayDeque<>();
+        try {
+            for (var rename : renames) {
+                rename(rename[0], rename[1]);
+                done.push(rename);
+            }
+        } catch (IOException error) {
+            for (var rename : done) {
+                rename(rename[1], rename[0]);
+            }
+            throw error;
+        }
+        files.delete(new Path(STAGED), true);
+    }
+
+    /** Deletes what was staged or replaced. What an interrupted swap has moved away without a replacement comes back first. */
+    void discard() throws IOException {
+        if (exists(STAGED)) {
+            for (var top : listChildren(REPLACED, "")) {
+                for (var path : listRenamable(REPLACED, top)) {
+                    if (!exists(path)) {
+                        rename(REPLACED + path, path);
+                    }
+                }
+            }
+        }
+        files.delete(new Path(WORK), true);
+    }
+
+    /** Returns the largest subtrees at {@code root + path} that have no excluded path in them, relative to {@code root}. */
+    private List<String> listRenamable(String root, String path) throws IOException {
+        if (scope.excludes(path) || !exists(root + path)) {
+            return List.of();
+        }
+        if (!scope.isAncestorOfExcluded(path)) {
+            return List.of(path);
+        }
+        var subtrees = new ArrayList<String>();
+        for (var child : listChildren(root, path)) {
+            subtrees.addAll(listRenamable(root, child));
+        }
+        return subtrees;
+    }
+
+    private List<String> listChildren(String root, String directory) throws IOException {
+        var children = new ArrayList<String>();
+        try {
+            for (var status : files.listStatus(new Path(root + directory))) {
+                children.add(directory + "/" + status.getPath().getName());
+            }
+        } catch (FileNotFoundException missing) {
+            return List.of();
+        }
+        children.sort(null);
+        return children;
+    }
+
+    private boolean exists(String path) throws IOException {
+        return files.exists(new Path(path));
+    }
+
+    private void rename(String from, String to) throws IOException {
+        files.mkdirs(new Path(to).getParent());
+        if (!files.rename(new Path(from), new Path(to))) {
+            throw new IOException(from + " can't be renamed to " + to);
+        }
+    }
+}
