@@ -131,3 +131,36 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     cli.run(&["plan", "--check"]).assert_success();
     super::assert_no_stray_configuration(&cli);
 }
+
+pub fn an_hdfs_backup_restores_the_snapshot_setting_and_fails_on_a_vanished_file() {
+    let cli = Cli::new();
+    let inventory = cli.write_inventory(&format!(
+        "cluster: tried\nhosts: {{ n1: {{ connection: local, address: {} }} }}\n\
+         services: {{ hdfs: {{ datanodes: 1, heap: 160M }} }}\n",
+        host_address(&cli, 1)
+    ));
+    let _cluster = DestroyOnDrop(&cli, inventory);
+    run_with_timeout(&mut cli.sdtd(&["deploy", "--yes"]), 900).assert_success();
+    let shell = |script: &str| {
+        let script = format!(". local/tried/n1/env.sh; {script}");
+        run_with_timeout(&mut cli.shell(&script), 300)
+    };
+    shell(
+        "head -c 40M /dev/zero | hdfs dfs -Ddfs.blocksize=1m -put - /large && hdfs dfs -mkdir /own",
+    )
+    .assert_success();
+
+    // HDFS refuses nested snapshottable directories, so this fails if the root has stayed one.
+    cli.run(&["backup", "--to", "saved"]).assert_success();
+    shell("hdfs dfsadmin -allowSnapshot /own").assert_success();
+
+    // Now the dump has no snapshot. Its reader pauses until the file's blocks are gone.
+    shell(
+        "{ sh local/tried/n1/etc/hdfs/backup.sh dump || echo \"exit code $?\" >&2; } | {
+            head -c 2M && hdfs dfs -rm -skipTrash /large
+            while find local -name 'blk_*' -size +500k | grep -q .; do sleep 1; done
+            cat
+         } >/dev/null",
+    )
+    .assert_contains(&["there is no snapshot", "exit code 2"]);
+}

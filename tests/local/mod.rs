@@ -33,6 +33,7 @@ pub const TESTS: &[(Level, &str, fn())] = named_tests![
     Long: apps::an_app_is_updated_rolled_back_and_removed_while_it_serves,
     Long: apps::a_static_site_a_single_worker_and_jobs_run,
     Long: backup::all_stores_are_the_same_after_a_restore_onto_another_host,
+    Long: backup::an_hdfs_backup_restores_the_snapshot_setting_and_fails_on_a_vanished_file,
     Long: backup::the_backups_of_all_releases_are_restored,
     Lab: data_safety::apps::files_of_apps_are_backed_up_and_only_deleted_by_name,
     Long: data_safety::databases::odd_databases_are_restored_and_rejected_settings_are_named,

@@ -14,9 +14,11 @@ import java.io.PrintStream;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.concurrent.Callable;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -116,32 +118,49 @@ public final class HdfsBackup {
 
     /** Writes a file or directory to a dump, and counts and hashes it. */
     private void dumpEntry(String root, String path, FileStatus status, OutputStream dump) throws Exception {
-        try (var content = status.isFile() ? (HdfsDataInputStream) files.open(status.getPath()) : null) {
-            var entry = new DumpedEntry();
-            entry.isFile = status.isFile();
-            entry.path = path;
-            entry.owner = status.getOwner();
-            entry.group = status.getGroup();
-            entry.permission = status.getPermission().toShort();
-            entry.modified = status.getModificationTime();
-            if (entry.isFile) {
+        var entry = new DumpedEntry();
+        entry.isFile = status.isFile();
+        entry.path = path;
+        entry.owner = status.getOwner();
+        entry.group = status.getGroup();
+        entry.permission = status.getPermission().toShort();
+        entry.modified = status.getModificationTime();
+        if (status.hasAcl()) {
+            System.err.println("@warning the ACL of " + DumpedEntry.encode(path) + " is left out");
+        }
+        if (!entry.isFile) {
+            writeEntry(entry, InputStream.nullInputStream(), dump);
+            return;
+        }
+
+        // A file can only be left out before its line is written. If it is deleted later, the dump fails.
+        try (var content = (HdfsDataInputStream) unlessDeleted(root, () -> files.open(status.getPath()))) {
+            if (content != null) {
                 // The NameNode does not know the length of a file that is still open.
                 entry.length = content.getVisibleLength();
                 countFile(path, entry.length);
+                writeEntry(entry, content, dump);
             }
-            if (status.hasAcl()) {
-                System.err.println("@warning the ACL of " + DumpedEntry.encode(path) + " is left out");
-            }
+        }
+    }
 
-            dump.write(entry.format().getBytes(UTF_8));
-            // A restore does not replace a directory in which services work, so its attributes may differ afterwards.
-            var digest = scope.isAncestorOfExcluded(path) ? OutputStream.nullOutputStream() : openDigest(path);
-            digest.write(entry.formatForDigest().getBytes(UTF_8));
-            copyContent(content, entry, dump, digest);
-        } catch (FileNotFoundException deletedMeanwhile) {
+    private void writeEntry(DumpedEntry entry, InputStream content, OutputStream dump) throws Exception {
+        dump.write(entry.format().getBytes(UTF_8));
+        // A restore does not replace a directory in which services work, so its attributes may differ afterwards.
+        var digest = scope.isAncestorOfExcluded(entry.path) ? OutputStream.nullOutputStream() : openDigest(entry.path);
+        digest.write(entry.formatForDigest().getBytes(UTF_8));
+        copyContent(content, entry, dump, digest);
+    }
+
+    /** Returns null if the path of a request has been deleted since it was listed, which only live files may be. */
+    private static <T> T unlessDeleted(String root, Callable<T> request) throws Exception {
+        try {
+            return request.call();
+        } catch (FileNotFoundException deleted) {
             if (!root.isEmpty()) {
-                throw deletedMeanwhile;
+                throw deleted;
             }
+            return null;
         }
     }
 
@@ -174,13 +193,8 @@ public final class HdfsBackup {
 
     /** Visits everything below {@code root + directory}, parents first, with its path relative to {@code root}. */
     private void visitEntries(String root, String directory, EntryVisitor visitor) throws Exception {
-        FileStatus[] children;
-        try {
-            children = files.listStatus(new Path(root + directory + "/"));
-        } catch (FileNotFoundException deletedMeanwhile) {
-            if (!root.isEmpty()) {
-                throw deletedMeanwhile;
-            }
+        var children = unlessDeleted(root, () -> files.listStatus(new Path(root + directory + "/")));
+        if (children == null) {
             return;
         }
         for (var status : children) {
@@ -199,7 +213,7 @@ public final class HdfsBackup {
         var name = SNAPSHOT_PREFIX + Instant.now().getEpochSecond() + "-" + ProcessHandle.current().pid();
         try {
             // If the user has allowed snapshots of the root, that must outlast this backup.
-            boolean isAllowedByUser = files.getFileStatus(ROOT).isSnapshotEnabled() && !deleteStaleSnapshots();
+            boolean isAllowedByUser = isRootSnapshottable() && !deleteStaleSnapshots();
             Runtime.getRuntime().addShutdownHook(new Thread(() -> releaseSnapshot(name, !isAllowedByUser)));
             files.allowSnapshot(ROOT);
             files.createSnapshot(ROOT, name);
@@ -208,6 +222,12 @@ public final class HdfsBackup {
             System.err.println("@warning files that change during the backup can be missing, since there is no snapshot: " + summarize(refused));
             return "";
         }
+    }
+
+    /** The root's own status can't tell: the NameNode always marks the root as snapshottable, and only sets its quota to 0. */
+    private boolean isRootSnapshottable() throws IOException {
+        var directories = files.getSnapshottableDirListing();
+        return directories != null && Arrays.stream(directories).anyMatch(directory -> directory.getFullPath().isRoot());
     }
 
     /** Deletes the snapshots of backups that have died, and returns whether any other backup had left a snapshot. */
@@ -228,11 +248,14 @@ public final class HdfsBackup {
 
     private void releaseSnapshot(String name, boolean disallowsSnapshots) {
         try {
+            if (!isRootSnapshottable()) {
+                return;
+            }
             if (files.exists(new Path(SNAPSHOTS, name))) {
                 files.deleteSnapshot(ROOT, name);
             }
             // While another backup has a snapshot, that backup will do this.
-            if (disallowsSnapshots && files.getFileStatus(ROOT).isSnapshotEnabled() && files.listStatus(new Path(SNAPSHOTS)).length == 0) {
+            if (disallowsSnapshots && files.listStatus(new Path(SNAPSHOTS)).length == 0) {
                 files.disallowSnapshot(ROOT);
             }
         } catch (IOException error) {

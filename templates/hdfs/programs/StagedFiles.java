@@ -76,7 +76,8 @@ final class StagedFiles {
         if (scope.excludes(path) || !exists(root + path)) {
             return List.of();
         }
-        if (!scope.isAncestorOfExcluded(path)) {
+        // Without a live directory nothing excluded has to be kept.
+        if (!scope.isAncestorOfExcluded(path) || !isDirectory(path) || !isDirectory(root + path)) {
             return List.of(path);
         }
         var subtrees = new ArrayList<String>();
@@ -101,6 +102,10 @@ final class StagedFiles {
 
     private boolean exists(String path) throws IOException {
         return files.exists(new Path(path));
+    }
+
+    private boolean isDirectory(String path) throws IOException {
+        return exists(path) && files.getFileStatus(new Path(path)).isDirectory();
     }
 
     private void rename(String from, String to) throws IOException {

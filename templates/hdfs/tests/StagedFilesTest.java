@@ -75,6 +75,13 @@ class StagedFilesTest {
     }
 
     @Test
+    void fileMayHaveTheNameOfAnExcludedPathsParent() throws IOException {
+        create("/spark", "/sdtd-staged/new/spark");
+        staged.swap();
+        assertEquals("/sdtd-staged/old/spark /spark", listFiles());
+    }
+
+    @Test
     void failedSwapIsUndone() throws IOException {
         create("/a/old", "/b/old", "/sdtd-staged/new/a/new", "/sdtd-staged/new/b/new");
         var before = listFiles();
