@@ -109,10 +109,12 @@ roles:
       - { template: programs/DumpedNode.java, path: "{{ paths.config }}/src/DumpedNode.java", on_change: nothing }
       - { template: _lib/programs/BackupScope.java, path: "{{ paths.config }}/src/BackupScope.java", on_change: nothing }
       - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
+      - { template: programs/repair-first-start.sh, path: "{{ paths.config }}/repair-first-start.sh", on_change: nothing }
       - { template: files/myid.j2, path: "{{ instance.data[0] }}/myid" }
       # Without it an empty server does not vote before it has caught up: only the first ones get it.
       - { template: files/initialize.j2, path: "{{ instance.data[0] }}/initialize", on_change: nothing, first_start_only: true }
     run:
+      before_start: [/bin/sh, "{{ paths.config }}/repair-first-start.sh", "{{ instance.data[0] }}"]
       jvm_options_before: -cp
       command:
         - "{{ services.java.home }}/bin/java"

@@ -171,6 +171,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: interruptions::a_first_deploy_continues_after_kills,
     Long: interruptions::a_roll_continues_after_kills,
     Lab: power_cuts::runs::a_first_deploy_continues_after_a_cut_of_all_hosts,
+    Lab: power_cuts::runs::zookeeper_forms_its_ensemble_after_a_cut_of_its_first_start,
     Long: power_cuts::runs::first_deploys_continue_after_cuts_at_random_moments,
     Long: power_cuts::runs::a_roll_a_scaling_and_a_restore_continue_after_cuts,
     Long: power_cuts::runs::an_installation_by_apt_continues_after_a_cut,

@@ -417,6 +417,10 @@ fn default_start_timeout() -> u64 {
 pub struct ProcessSpec {
     /// The command and its arguments (*templates*; empty arguments are left out).
     pub command: Vec<String>,
+    /// A command (*templates*) that runs as the service's user before each start, also one at boot.
+    /// For services that can't recover by themselves from what a crash leaves.
+    #[serde(default)]
+    pub before_start: Vec<String>,
     /// The argument of `command` before which the options of the inventory's `jvm:` are inserted,
     /// such as `-cp`. Without it the role does not run Java, and `jvm:` is refused.
     #[serde(default)]

@@ -119,6 +119,28 @@ pub fn a_first_deploy_continues_after_a_cut_of_all_hosts(lab: &mut Lab) {
     trial.destroy();
 }
 
+/// ZooKeeper writes its first snapshot without a sync, and then its epochs one by one.
+pub fn zookeeper_forms_its_ensemble_after_a_cut_of_its_first_start(lab: &mut Lab) {
+    let cli = super::deploy(lab, &BOARDS, "zookeeper: { servers: 3 }");
+    let leftovers = [
+        ": >snapshot.0; printf 0 >currentEpoch",
+        "head -c 457 /dev/zero >snapshot.0; printf 1 | tee currentEpoch >acceptedEpoch",
+        ": >snapshot.0; printf -- -1 | tee currentEpoch >acceptedEpoch",
+    ];
+    for host in BOARDS {
+        lab.on(host, "systemctl stop zookeeper-server");
+    }
+    for (host, script) in BOARDS.into_iter().zip(leftovers) {
+        let folder = "/var/lib/zookeeper/server/version-2";
+        lab.on(
+            host,
+            &format!("cd {folder} && rm ./* && {{ {script}; }} && chown zookeeper: ./*"),
+        );
+        lab.on(host, "systemctl start zookeeper-server");
+    }
+    super::wait_until_healthy(&cli);
+}
+
 pub fn first_deploys_continue_after_cuts_at_random_moments(lab: &mut Lab) {
     let mut rng = seeded_rng();
     for round in 0..if is_exhaustive() { 16 } else { 4 } {
