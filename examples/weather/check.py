@@ -119,7 +119,7 @@ def check_freshness(args):
         time.sleep(0.25)
     new_ages = [age for age in ages.values() if age is not None]
     if not new_ages:
-        raise CheckFailed("no observation has arrived for a minute: see `sdtd logs --only stream --only producer`")
+        raise CheckFailed("no observation has arrived for a minute: see `sdtd jobs logs stream` and `sdtd logs --only producer`")
     print(f"freshness of {len(new_ages)} observations: median {statistics.median(new_ages):.1f} s, worst {max(new_ages):.1f} s")
     if max(new_ages) >= MAX_AGE_S:
         raise CheckFailed(f"observations take {MAX_AGE_S} s or more to arrive: `sdtd top` shows whether a host is overloaded")

@@ -29,12 +29,18 @@ services:
   hdfs: { namenodes: [pi1, pi2], journalnodes: [pi1, pi2, pi3], datanodes: [pi1, pi2, pi3], heap: 160M, jvm: *quick }
   spark:
     masters: [pi4, pi5]
-    # Each worker has room for one executor: the stream's, the batch's, and a spare.
-    workers: [pi1, pi2, pi3]
+    # Each worker has room for one process. The two jobs have a driver and an executor each, and one worker is spare.
+    workers: 5
     heap: 768M
     cores: 3
     history_servers: 0
     python: true
+    config:
+      spark.driver.extraJavaOptions: &small -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
+      spark.executor.extraJavaOptions: *small
+      spark.sql.session.timeZone: UTC
+      spark.sql.shuffle.partitions: 1
+      spark.ui.enabled: false
   postgresql: { servers: [pi4, pi5], database: weather, cache: 64M }
   airflow:
     apis: [pi4, pi5]
@@ -70,6 +76,21 @@ charts:
   Wind, km/h: { topic: weather_speed, value: wind_speed, by: city }
   Pressure, hPa: { topic: weather_speed, value: pressure, by: city }
 
+jobs:
+  stream:
+    from: ./spark
+    file: stream.py
+    python: requirements.lock
+    parallelism: 3
+    config: { spark.executor.cores: 3 }
+    env: { RAW_ZONE: &raw /spark/weather/raw, KAFKA: "${kafka.bootstrap}", CASSANDRA: "${cassandra.hosts}" }
+
+  batch:
+    from: ./spark
+    file: batch.py
+    python: requirements.lock
+    env: { RAW_ZONE: *raw, DATABASE_URL: "${postgresql.servers}" }
+
 apps:
   schema:
     from: ./api
@@ -97,35 +118,6 @@ apps:
     memory: 48M
     env: { KAFKA: "${kafka.bootstrap}" }
     secrets: *key
-
-  # These two are Spark drivers, so their hosts need Spark.
-  stream:
-    from: ./spark
-    python: requirements.lock
-    run: sh submit.sh stream.py --executor-cores 3 --total-executor-cores 3
-    on: [pi4, pi5]
-    runs: one
-    memory: 640M
-    needs: [schema]
-    env:
-      SPARK_SUBMIT: "${spark.submit}"
-      RAW_ZONE: "${hdfs.url}/spark/weather/raw"
-      CHECKPOINTS: "${hdfs.url}/spark/weather/checkpoints"
-      KAFKA: "${kafka.bootstrap}"
-      CASSANDRA: "${cassandra.hosts}"
-
-  batch:
-    from: ./spark
-    python: requirements.lock
-    run: python3 batch_queue.py
-    on: [pi4, pi5]
-    runs: one
-    memory: 640M
-    needs: [schema]
-    env:
-      SPARK_SUBMIT: "${spark.submit}"
-      RAW_ZONE: "${hdfs.url}/spark/weather/raw"
-      DATABASE_URL: "${postgresql.servers}"
 
   api:
     from: ./api

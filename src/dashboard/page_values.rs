@@ -273,6 +273,16 @@ pub(super) fn connector_values(state: &ClusterState) -> Value {
     }))
 }
 
+pub(super) fn job_values(state: &ClusterState) -> Value {
+    Value::from_iter(state.snapshot.jobs().into_iter().map(|job| {
+        context! {
+            is_faulty => job.is_faulty(),
+            detail => SecretMask::default().mask_text(job.description()),
+            ..Value::from(Serde(job))
+        }
+    }))
+}
+
 pub(super) fn group_values(group: &GroupSnapshot) -> Value {
     context! {
         name => group.name.clone(),

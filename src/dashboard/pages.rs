@@ -23,7 +23,7 @@ use super::message_search::split_conditions;
 use super::page_renderer::render_template;
 use super::page_values::{
     broker_host_values, connector_values, draw_live_diagram, group_values, host_values,
-    instance_values, list_marks, run_values, status_values, topic_values,
+    instance_values, job_values, list_marks, run_values, status_values, topic_values,
 };
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
@@ -147,6 +147,7 @@ impl PageRequest {
                     exposures => Value::from_iter(exposures.map(ToString::to_string)),
                     hosts => host_values(state, language),
                     connectors => connector_values(state),
+                    jobs => job_values(state),
                     diagram => draw_live_diagram(state, language),
                     marks => Serde(marks),
                 }

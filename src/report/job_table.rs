@@ -5,8 +5,10 @@ use std::io;
 use serde::Serialize;
 
 use sdtd_inventory::Cluster;
+use sdtd_model::DesiredJob;
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan_model::job_model::{JobState, JobsByEngine, ObservedJob, RolloutPhase};
+use sdtd_model::text_for_people::group_digits;
+use sdtd_plan_model::job_model::{JobFlow, JobState, JobsByEngine, ObservedJob, RolloutPhase};
 
 use super::output::Output;
 use super::style::remove_control_characters;
@@ -22,6 +24,8 @@ pub struct JobRow {
     pub healthy: bool,
     /// Whether the inventory no longer has it on this engine.
     pub removed: bool,
+    #[serde(flatten)]
+    flow: JobFlow,
     detail: String,
     error: Vec<String>,
     /// The ID of its latest run.
@@ -52,7 +56,7 @@ impl JobRow {
         let mut details = vec![job.status.detail.as_str()];
         match wanted {
             None => details.push("not in the inventory"),
-            Some(wanted) if wanted.definition != job.record.run.definition => {
+            Some(wanted) if has_other_version(wanted, job) => {
                 details.push("the inventory has another version")
             }
             Some(_) => {}
@@ -65,12 +69,20 @@ impl JobRow {
             state: state.as_str(),
             healthy: matches!(state, JobState::Running | JobState::Finished),
             removed: wanted.is_none(),
+            flow: job.status.flow,
             detail: details.join("; "),
             error: job.status.error.clone(),
             run: Some(job.record.run.id.clone()),
             restore_point: job.restore_point().filter(|_| !state.is_active()),
         }
     }
+}
+
+/// Only a plan knows the values of a job's secrets, so they don't count here.
+fn has_other_version(wanted: &DesiredJob, deployed: &ObservedJob) -> bool {
+    let mut deployed = deployed.record.run.definition.clone();
+    deployed.secrets_digest.clear();
+    deployed != wanted.definition
 }
 
 /// Returns a row for each deployed job, and for each job of the inventory that is absent or
@@ -101,6 +113,7 @@ pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
             state,
             healthy: false,
             removed: false,
+            flow: JobFlow::default(),
             detail,
             error: Vec::new(),
             run: None,
@@ -118,16 +131,21 @@ pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
 /// # Errors
 /// The I/O error if the output can't be written.
 pub fn write_job_table(out: &mut Output, rows: &[JobRow]) -> io::Result<()> {
+    let figure =
+        |count: Option<u64>| count.map_or_else(|| "?".to_owned(), |count| group_digits(count, ","));
     let cells = rows.iter().map(|row| {
         vec![
             row.job.to_string(),
             row.engine.to_string(),
             row.state.to_owned(),
+            figure(row.flow.records_in),
+            figure(row.flow.records_out),
+            figure(row.flow.lag),
             row.detail.clone(),
         ]
     });
     out.write_table(
-        &["Job", "Engine", "State", "Detail"],
+        &["Job", "Engine", "State", "In", "Out", "Lag", "Detail"],
         &cells.collect::<Vec<_>>(),
     )?;
 

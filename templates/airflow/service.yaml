@@ -31,9 +31,10 @@ config:
 ignored_env:
   AIRFLOW__*: "write it under `config:`, such as `core.parallelism: 4`"
   AIRFLOW_HOME: it is the service's data folder
-  PYTHONPATH: put your modules into the folder of `dags:`
+  PYTHONPATH: put your modules into the folder of `dags:`, and name their requirements with `python:`
 settings:
   dags: { type: folder, help: "the folder with the DAGs and the files that they use; a change restarts nothing" }
+  python: { type: requirements, help: "the lock file of the DAGs' Python requirements, inside `dags`; `sdtd lock-requirements` writes one" }
   password: { type: secret, help: the password of the user `admin` }
   database_password:
     type: secret

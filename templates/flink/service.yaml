@@ -69,6 +69,9 @@ refuses:
 jobs:
   agent: hooks/agent.sh
   files: { sql: {}, jar: {} }
+  # With ZooKeeper, Flink keeps each job with all its settings in the storage.
+  secrets_need: { storage: local }
+  libraries: { postgresql: { lock: libraries/postgresql.lock, plugins: [jdbc] } }
   plugins:
     # Not after the `--` of a comment.
     pattern: (?m)^(?:[^-\n]|-[^-\n])*?'connector'\s*=\s*'([^']+)'
@@ -90,19 +93,19 @@ external_state:
   - { in: hdfs, paths: [/flink], is_data: true, when: { storage: hdfs } }
   - { paths: ["{{ paths.data }}/storage"], is_data: true, when: { storage: local } }
 security:
-  exposure: { "*": run programs }
+  exposure: { "*": run programs, job-states: see the states of jobs }
 roles:
   jobmanager:
     count: { key: { name: jobmanagers, default: 2 } }
     when_alone: >-
       its jobs pause while {{ host.name }} is down.
       {% if service.storage == "local" -%}
-      Without HDFS, their checkpoints are on that host's disk, take 5 MB of state for each task, and can't move to HDFS later.
-      If you will want more, add `hdfs: {}` now
+      Without HDFS, their checkpoints are on that host's disk, and can't move to HDFS later. With TaskManagers on
+      other hosts, a task can have only 5 MB of state. If you will want more, add `hdfs: {}` now
       {%- else -%}
       A later deploy with `jobmanagers: 2` adds a standby, and keeps them
       {%- endif %}
-    ports: { rest: 8081, job-rpc: 6123, blobs: 6124 }
+    ports: { rest: 8081, job-rpc: 6123, blobs: 6124, job-states: 6125 }
     addresses: { ui: { port: rest, page: true } }
     # An uploaded jar stays on the JobManager that received it.
     endpoints: { ui: { port: rest, balancer_port: 19081, balance: sticky, password: password, same_origin: true } }
@@ -121,7 +124,15 @@ roles:
       - { template: _lib/programs/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/programs/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
       - { template: _lib/programs/SqlScript.java, path: "{{ paths.config }}/tools/SqlScript.java", on_change: nothing }
-      - { template: _lib/references.properties.j2, path: "{{ paths.config }}/tools/references.properties", on_change: nothing }
+      - { template: _lib/programs/JobReporter.java, path: "{{ paths.config }}/tools/JobReporter.java", on_change: nothing }
+      - { template: _lib/programs/JobRun.java, path: "{{ paths.config }}/tools/JobRun.java", on_change: nothing }
+      - { template: _lib/programs/JobValues.java, path: "{{ paths.config }}/tools/JobValues.java", on_change: nothing }
+      - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/tools/Refusal.java", on_change: nothing }
+      - { template: _lib/programs/link-programs.sh, path: "{{ paths.config }}/tools/link-programs.sh", on_change: nothing }
+      - { template: files/values.properties.j2, path: "{{ paths.config }}/tools/values.properties", mode: "0600", on_change: nothing }
+      - { template: programs/FlinkFlow.java, path: "{{ paths.config }}/tools/FlinkFlow.java", on_change: nothing }
+      - { template: programs/FlinkOperators.java, path: "{{ paths.config }}/tools/FlinkOperators.java", on_change: nothing }
+      - { template: programs/FlinkStateFit.java, path: "{{ paths.config }}/tools/FlinkStateFit.java", on_change: nothing }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/tools/core-site.xml", on_change: nothing }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
@@ -133,6 +144,10 @@ roles:
       - { name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }
       - { name: sync-state, hook: hooks/sync-state.sh, when: { storage: local } }
     run: &run
+      before_start:
+        - "{{ '/bin/sh' if instance.role == 'jobmanager' }}"
+        - "{{ paths.config ~ '/tools/link-programs.sh' if instance.role == 'jobmanager' }}"
+        - "{{ paths.tmp ~ '/programs' if instance.role == 'jobmanager' }}"
       jvm_options_before: -cp
       command:
         - "{{ paths.config ~ '/resuming' if instance.role == 'jobmanager' and services.zookeeper is undefined else services.java.home }}/bin/java"
@@ -146,11 +161,15 @@ roles:
         - "-Djava.io.tmpdir={{ paths.tmp }}"
         - "-Dlog.file={{ paths.logs }}/{{ instance.unit }}.log"
         - "-cp"
-        - "{{ paths.config }}/{{ instance.role }}:{{ paths.home }}/lib/*"
+        - "{{ paths.config }}/{{ instance.role }}:{{ paths.home }}/lib/*{{ ':' ~ paths.tmp ~ '/programs' if instance.role == 'jobmanager' }}"
+        - "{{ 'JobReporter' if instance.role == 'jobmanager' }}"
+        - "{{ 'FlinkAgent' if instance.role == 'jobmanager' }}"
+        - "{{ host.bind if instance.role == 'jobmanager' }}"
+        - "{{ instance.ports['job-states'] if instance.role == 'jobmanager' }}"
         - "org.apache.flink.runtime.{{ 'entrypoint.StandaloneSessionClusterEntrypoint' if instance.role == 'jobmanager' else 'taskexecutor.TaskManagerRunner' }}"
         - "--configDir"
         - "{{ paths.config }}/{{ instance.role }}"
-      env: { MALLOC_ARENA_MAX: "2", HADOOP_CONF_DIR: "{{ paths.config }}/{{ instance.role }}" }
+      env: { MALLOC_ARENA_MAX: "2", HADOOP_CONF_DIR: "{{ paths.config }}/{{ instance.role }}", JOB_TOOLS: "{{ paths.config }}/tools" }
       stop_within: 60
       ready_within: 300
     # A JobManager answers once it is connected to the leader.
@@ -166,6 +185,7 @@ roles:
     status:
       role: { exec: { hook: hooks/role.sh } }
       version: *version
+      jobs: { send: { port: job-states, text: "jobs\n", pattern: '^(\[.*\])\n' } }
       health: [&slots { http: { port: rest, path: /overview, pattern: '"slots-available":(\d+)' } }]
       counted: free slot
     metrics:

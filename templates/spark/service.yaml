@@ -37,6 +37,9 @@ config:
     spark.master.rest.enabled: { because: "use `rest:` in the inventory", instead: "rest: {{ value }}" }
     spark.master.rest.port: { because: &ports "use `ports:` in the inventory", instead: "ports: { rest: {{ value | int }} }" }
     spark.history.ui.port: { because: *ports, instead: "ports: { history-http: {{ value | int }} }" }
+    spark.jars.packages: >-
+      hosts fetch no jars. Give the job `jars: [postgresql]` or `jars: [cassandra]`. For others, write their coordinates into a file jars.roots,
+      run `sdtd lock-requirements jars.roots`, and give the job `jars: [jars.lock]`
     spark.sql.streaming.checkpointLocation: sdtd gives each job a folder of its own
 settings:
   storage:
@@ -68,6 +71,16 @@ ignored_env:
 jobs:
   agent: hooks/agent.sh
   files: { sql: {}, jar: {}, py: { python: true } }
+  own_processes: true
+  own_requirements: [pyspark, py4j]
+  libraries:
+    postgresql: { lock: libraries/postgresql.lock, plugins: [postgresql] }
+    cassandra: { lock: libraries/cassandra.lock, plugins: [spark-cassandra-connector, spark-cassandra-connector-assembly] }
+  plugins:
+    # The artifact of Maven coordinates, without its version of Scala.
+    only_if: spark\.jars\.packages|PYSPARK_SUBMIT_ARGS
+    pattern: '\b[a-z]+\.[\w.-]+:([a-z][\w-]*?)(?:_2\.\d+|_\{\w+\})?:[\d{]'
+    installed: [spark-sql-kafka-0-10, spark-streaming-kafka-0-10, spark-token-provider-kafka-0-10, kafka-clients, commons-pool2]
   # The same figures as in main.options.j2 and spark-defaults.conf.j2. A job runs once it has one executor.
   capacity:
     role: worker
@@ -103,6 +116,7 @@ security:
     "*": run programs
     rest: "{{ 'run programs' if service.rest else '' }}"
     master-http: see and stop jobs
+    job-states: see the states of jobs
     worker-http: &logs read the logs of jobs
     history-http: *logs
   # A driver on a client's machine fetches large results from the executors.
@@ -118,7 +132,7 @@ roles:
       {%- else -%}
       A later deploy with `masters: 2` adds a standby, and keeps the jobs
       {%- endif %}
-    ports: { master: 7077, master-http: 7080, rest: 6066 }
+    ports: { master: 7077, master-http: 7080, rest: 6066, job-states: 7079 }
     addresses:
       master: { port: master, scheme: spark }
       ui: { port: master-http, page: true }
@@ -144,7 +158,23 @@ roles:
       - { template: _lib/programs/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/programs/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
       - { template: _lib/programs/SqlScript.java, path: "{{ paths.config }}/tools/SqlScript.java", on_change: nothing }
-      - { template: _lib/references.properties.j2, path: "{{ paths.config }}/tools/references.properties", on_change: nothing }
+      - { template: _lib/programs/JobReporter.java, path: "{{ paths.config }}/tools/JobReporter.java", on_change: nothing }
+      - { template: _lib/programs/JobRun.java, path: "{{ paths.config }}/tools/JobRun.java", on_change: nothing }
+      - { template: _lib/programs/JobValues.java, path: "{{ paths.config }}/tools/JobValues.java", on_change: nothing }
+      - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/tools/Refusal.java", on_change: nothing }
+      - { template: _lib/programs/link-programs.sh, path: "{{ paths.config }}/tools/link-programs.sh", on_change: nothing }
+      - { template: files/values.properties.j2, path: "{{ paths.config }}/tools/values.properties", mode: "0600", on_change: nothing }
+      - { template: files/values.sh.j2, path: "{{ paths.config }}/tools/values.sh", mode: "0600", on_change: nothing }
+      - { template: files/prepare.sh.j2, path: "{{ paths.config }}/{{ instance.role }}/prepare.sh", on_change: nothing }
+      - { template: programs/SparkCheckpoints.java, path: "{{ paths.config }}/tools/SparkCheckpoints.java", on_change: nothing }
+      - { template: programs/SparkDriverOutput.java, path: "{{ paths.config }}/tools/SparkDriverOutput.java", on_change: nothing }
+      - { template: programs/SparkFailures.java, path: "{{ paths.config }}/tools/SparkFailures.java", on_change: nothing }
+      - { template: programs/SparkLag.java, path: "{{ paths.config }}/tools/SparkLag.java", on_change: nothing }
+      - { template: programs/SparkProgress.java, path: "{{ paths.config }}/tools/SparkProgress.java", on_change: nothing }
+      - { template: programs/SparkQueryRules.java, path: "{{ paths.config }}/tools/SparkQueryRules.java", on_change: nothing }
+      - { template: programs/SparkSource.java, path: "{{ paths.config }}/tools/SparkSource.java", on_change: nothing }
+      - { template: programs/SparkWorkingFolder.java, path: "{{ paths.config }}/tools/SparkWorkingFolder.java", on_change: nothing }
+      - { template: programs/launch-job.sh, path: "{{ paths.config }}/tools/launch-job.sh", on_change: nothing }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/tools/core-site.xml", on_change: nothing }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
@@ -154,6 +184,8 @@ roles:
       - { name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }
       - { name: sync-state, hook: hooks/sync-state.sh, when: { storage: local } }
     run: &run
+      before_start: [/bin/sh, "{{ paths.config }}/{{ instance.role }}/prepare.sh"]
+      tmp_folder: "{{ paths.data ~ '/storage/tmp' if instance.role == 'worker' }}"
       jvm_options_before: -cp
       command:
         - "{{ services.java.home }}/bin/java"
@@ -167,18 +199,19 @@ roles:
         - "-XX:TieredStopAtLevel=1"
         - "-Djava.io.tmpdir={{ paths.tmp }}"
         - "-cp"
-        - "{{ paths.config }}/{{ instance.role }}:{{ paths.home }}/jars/*"
+        - "{{ paths.config }}/{{ instance.role }}:{{ paths.home }}/jars/*{{ ':' ~ paths.tmp ~ '/programs' if instance.role == 'master' }}"
         - "@{{ paths.config }}/{{ instance.role }}/main.options"
       # Drivers and executors inherit these from their worker.
       env:
         MALLOC_ARENA_MAX: "2"
         JAVA_HOME: "{{ paths.config }}/java"
+        JOB_TOOLS: "{{ paths.config }}/tools"
         SPARK_HOME: "{{ paths.home }}"
         SPARK_CONF_DIR: "{{ paths.config }}/tools"
         SPARK_SCALA_VERSION: "{{ release.scala }}"
         SPARK_LOCAL_HOSTNAME: "{{ host.address }}"
         SPARK_LOCAL_IP: "{{ host.bind }}"
-        SPARK_LOCAL_DIRS: "{{ paths.tmp }}"
+        SPARK_LOCAL_DIRS: "{{ paths.data ~ '/scratch' if instance.role == 'worker' else paths.tmp }}"
         TMPDIR: "{{ paths.tmp }}"
         PYTHONPATH: "{% if service.python %}{{ services.pyspark.home }}/lib/pyspark.zip:{{ services.pyspark.home }}/lib/py4j-{{ release.py4j }}-src.zip{% endif %}"
       stops_own_children: true
@@ -191,7 +224,11 @@ roles:
     restart: { before: [{ others: *state }] }
     lifecycle: { primary_standby: { primary: *leader } }
     scale: { option: spark-masters, needs: zookeeper }
-    status: { role: *state, role_names: { ALIVE: leader, STANDBY: standby }, health: [*state] }
+    status:
+      role: *state
+      role_names: { ALIVE: leader, STANDBY: standby }
+      health: [*state]
+      jobs: { send: { port: job-states, text: "jobs\n", pattern: '^(\[.*\])\n' } }
     verify: [*state]
   worker:
     count: { key: { name: workers, default: 3 } }

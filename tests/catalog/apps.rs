@@ -424,5 +424,86 @@ fn a_job_with_a_connector_that_is_not_installed_needs_jars() {
     );
 
     let cluster = cluster(&format!("{text}    jars: {folder}/jars\n"), &catalog());
-    assert_eq!(cluster.jobs["copy"].definition.jars.len(), 1);
+    assert!(cluster.jobs["copy"].definition.jar_package.is_some());
+}
+
+/// Returns an inventory with Spark and a job with these keys. `FOLDER` stands for the app's folder.
+fn inventory_with_job(app: &AppFolder, keys: &str) -> String {
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local }}\nservices: {{ spark: {{ masters: 1, workers: 1, python: true }}, postgresql: {{ servers: 1 }} }}\n\
+         jobs:\n  etl: {{ {keys} }}\n"
+    );
+    text.replace("FOLDER", &app.0.path().display().to_string())
+}
+
+#[test]
+fn the_references_of_a_job_are_checked_and_become_dependencies() {
+    let app = AppFolder::new();
+    app.write("job.py", "print(1)");
+    app.write("job.sql", "SELECT 1;\nSELECT '${postgresql.hots}';");
+    for (keys, cause) in [
+        (
+            "file: FOLDER/job.py, args: ['${kafka.bootstrap}']",
+            "job `etl` needs `kafka`",
+        ),
+        (
+            "file: FOLDER/job.py, env: { A: '${postgresql.hots}' }",
+            "did you mean `postgresql.host`",
+        ),
+        (
+            "file: FOLDER/job.sql",
+            "`postgresql.hots` (line 2 of this file)",
+        ),
+        (
+            "file: FOLDER/job.py, config: { spark.jars.packages: 'a.b:c:1' }",
+            "`jars: [postgresql]`",
+        ),
+        (
+            "file: FOLDER/job.py, jars: ['a.b:c:1']",
+            "write `a.b:c:1` into a file jars.roots",
+        ),
+    ] {
+        let findings = findings_of(&inventory_with_job(&app, keys));
+        assert!(findings.contains(cause), "{keys}: {findings}");
+    }
+
+    let keys =
+        "file: FOLDER/job.py, args: ['${postgresql.host}', '${job.name}', '${A}'], env: { A: b }";
+    let cluster = cluster(&inventory_with_job(&app, keys), &catalog());
+    assert!(
+        cluster.services["spark"]
+            .references
+            .contains("postgresql.host")
+    );
+    assert_eq!(
+        cluster.jobs["etl"].definition.args,
+        ["${postgresql.host}", "etl", "${A}"]
+    );
+}
+
+#[test]
+fn the_record_of_a_job_has_no_secret_and_its_folder_no_secret_file() {
+    let app = AppFolder::new();
+    app.write("job.py", "print(1)");
+    app.write("key.txt", "the-secret-value");
+    app.write("tests/test.py", "");
+    app.write(
+        "requirements.lock",
+        "pyspark==3.5.1 \\\n  --hash=sha256:aa\npyspark-extras==1 --hash=sha256:bb\n",
+    );
+    let keys = "from: FOLDER, file: job.py, exclude: [tests], python: requirements.lock, secrets: { KEY: { file: FOLDER/key.txt } }";
+    let cluster = cluster(&inventory_with_job(&app, keys), &catalog());
+
+    let job = &cluster.jobs["etl"];
+    assert!(
+        !serde_json::to_string(job)
+            .unwrap()
+            .contains("the-secret-value")
+    );
+    let sent = |name: &str| job.folder_files.contains_key(name);
+    assert!(sent("job.py") && !sent("key.txt") && !sent("tests/test.py"));
+
+    // Spark has its own PySpark, of 300 MB.
+    let libraries = serde_json::to_string(&cluster.services["spark"].libraries).unwrap();
+    assert!(libraries.contains("pyspark-extras") && !libraries.contains("pyspark=="));
 }

@@ -6,19 +6,22 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::PlanError;
 
-use crate::support::golden::project_path;
 use crate::support::plans::{bare_plan, catalog, cluster};
 
 /// Plans an engine with SQL jobs that have these options, on a host of 4 GiB and two of 2 GiB.
 /// Returns the warnings about jobs, or all problems that stop the plan.
 fn plan_jobs(engine: &str, jobs: &[&str]) -> Result<Vec<Problem>, Vec<Problem>> {
-    let file = project_path("examples/velib/cities.sql");
+    let file = tempfile::NamedTempFile::with_suffix(".sql").unwrap();
+    std::fs::write(&file, "SELECT 1").unwrap();
     let mut text = format!(
         "cluster: c\nhosts: {{ a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }}\nservices:\n  \
          zookeeper: {{ servers: [a] }}\n  hdfs: {{ datanodes: [a], heap: 160M }}\n  {engine}\njobs:\n"
     );
     for (n, options) in jobs.iter().enumerate() {
-        text += &format!("  job{n}: {{ file: {}, {options} }}\n", file.display());
+        text += &format!(
+            "  job{n}: {{ file: {}, {options} }}\n",
+            file.path().display()
+        );
     }
     let catalog = catalog();
     let memory = ["b", "c"].map(|host| (host.parse().unwrap(), 2048));

@@ -16,7 +16,7 @@ fn render_control_script(transcript: &Transcript, unit: &str) -> String {
         command => ["/bin/sleep", "300"],
         env => BTreeMap::from([("WORD", "it's \"so\"")]),
         state => state, out => transcript.path("/var/log/nap.out"),
-        guards => Vec::<String>::new(), nofile => 64, stop_within => 5, reload => ["/bin/true"],
+        guards => Vec::<String>::new(), nofile => 64, stop_within => 5, reload => ["/bin/true"], before_start => Vec::<String>::new(),
     } };
     let catalog = catalog();
     let text = catalog.shared_template("pidfile.sh.j2").unwrap();

@@ -156,6 +156,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: cassandra::no_row_is_lost_through_faults_roll_and_scale,
     Long: jobs::flink::a_job_writes_exactly_once_through_faults,
     Long: jobs::flink::a_job_survives_upgrade_scale_and_replace,
+    Long: jobs::spark::a_project_with_pandas_runs_on_several_hosts,
     Long: jobs::spark::a_job_loses_no_record_through_faults,
     Long: jobs::spark::a_job_survives_upgrade_scale_and_replace,
     Long: hadoop::the_whole_stack_is_deployed_despite_kills,

@@ -446,13 +446,38 @@ pub struct JobEngineSpec {
     /// The extensions of the files that it can run, such as `sql`, each with the settings
     /// that this needs.
     pub files: IndexMap<String, SettingCondition>,
+    /// Whether each job has processes of its own, and so can have a folder and an environment.
+    /// For services that don't run all jobs in shared processes.
+    #[serde(default)]
+    pub own_processes: bool,
+    /// The settings without which a job can't have `secrets`. For services that may store a job's
+    /// settings where others can read them.
+    #[serde(default)]
+    pub secrets_need: SettingCondition,
+    /// The Python packages that the service has already, and that are left out of a job's
+    /// requirements. For services that run Python.
+    #[serde(default)]
+    pub own_requirements: Vec<String>,
+    /// The sets of jars that a job can name under `jars`, by name.
+    #[serde(default)]
+    pub libraries: IndexMap<String, JobLibrarySpec>,
     /// The plugins that a job's text can name, such as connectors. A job that names one which is
-    /// not installed is refused, unless it has `jars`. For services that run SQL.
+    /// neither installed nor in one of its `libraries` is refused, unless it has jars of its own.
     #[serde(default)]
     pub plugins: Option<JobPluginsSpec>,
     /// What its workers offer and what a job takes. A plan with a job that does not fit is refused.
     #[serde(default)]
     pub capacity: Option<JobCapacitySpec>,
+}
+
+/// A set of jars that the service's folder has locked for jobs.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobLibrarySpec {
+    /// Its lock file in the service's folder.
+    pub lock: String,
+    /// The names of the plugins that it has.
+    pub plugins: Vec<String>,
 }
 
 /// How the text of a job names plugins of its engine.
@@ -461,6 +486,10 @@ pub struct JobEngineSpec {
 pub struct JobPluginsSpec {
     /// A regular expression whose first group is a plugin's name.
     pub pattern: String,
+    /// A regular expression that a text must match for its plugins to count. For services whose
+    /// plugins have names that texts also mention otherwise.
+    #[serde(default)]
+    pub only_if: Option<String>,
     /// The names of those in the service's package.
     pub installed: Vec<String>,
 }
@@ -729,6 +758,25 @@ pub fn entry_secret_name(map: &str, entry: &str, field: &str) -> String {
 }
 
 impl SettingSpec {
+    /// Creates the definition of a secret that no descriptor lists.
+    #[must_use]
+    pub fn secret(help: &str) -> Self {
+        Self {
+            kind: SettingKind::Secret,
+            help: help.to_owned(),
+            default: None,
+            fixed: false,
+            migrations: Vec::new(),
+            default_with: BTreeMap::new(),
+            true_if_several: None,
+            discovered_by: None,
+            one_of: Vec::new(),
+            reserved: Vec::new(),
+            fields: IndexMap::new(),
+            when: SettingCondition::default(),
+        }
+    }
+
     /// Lists the fields of a `map` that are secrets.
     pub fn secret_fields(&self) -> impl Iterator<Item = (&String, &Self)> {
         let fields = self.fields.iter();
@@ -850,6 +898,9 @@ pub enum SettingKind {
     /// A `folder` in which a file `NAME.lock` stands for a folder `NAME` with the jars that it
     /// lists. `sdtd lock-requirements` writes such a file. For services that load plugins.
     Jars,
+    /// The name of a lock file with Python requirements, inside the folder of the service's `folder`
+    /// setting. Hosts get its packages as `paths.wheels`. For services that run users' Python.
+    Requirements,
 }
 
 /// A command-line tool of a service: its file name in `bin/`, and the command that it runs.

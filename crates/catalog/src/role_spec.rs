@@ -421,6 +421,10 @@ pub struct ProcessSpec {
     /// For services that can't recover by themselves from what a crash leaves.
     #[serde(default)]
     pub before_start: Vec<String>,
+    /// A folder (*template*) that the process sees as `/tmp`, which is otherwise read-only. A local
+    /// host has the machine's `/tmp`. For services that run users' programs.
+    #[serde(default)]
+    pub tmp_folder: Option<String>,
     /// The argument of `command` before which the options of the inventory's `jvm:` are inserted,
     /// such as `-cp`. Without it the role does not run Java, and `jvm:` is refused.
     #[serde(default)]
@@ -594,6 +598,10 @@ pub struct StatusProbes {
     /// in `docs/design/connectors.md`. For services that run `connectors`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectors: Option<Probe>,
+    /// The probe whose captured value is JSON about all jobs, as in `docs/design/jobs.md`. The
+    /// dashboard and alerts read it. For services that run `jobs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<Probe>,
 }
 
 /// Marks a role as a monitor of the cluster. For services that watch the others.

@@ -46,12 +46,23 @@ pub struct TemplateValues {
     pub endpoints: SharedValue<Vec<EndpointValues>>,
     /// All services of the cluster, by name.
     pub services: BTreeMap<String, OtherServiceValues>,
-    /// The values of the references that the service's `uses` and its connectors name, such as
+    /// The values of the references that the service's `uses`, its connectors and its jobs name, such as
     /// `references["db.url"]`.
     pub references: BTreeMap<String, String>,
     /// The secret settings of the service's connectors, by the `NAME` of the `${sdtd:NAME}` that
     /// stands for each.
     pub connector_secrets: BTreeMap<String, String>,
+    /// The inventory's jobs that the service runs, by name.
+    pub jobs: BTreeMap<String, JobValues>,
+}
+
+/// The parts of a job that only its engine's hosts may know.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct JobValues {
+    /// The values of its secret variables, by name.
+    pub secrets: BTreeMap<String, String>,
+    /// The digest of these values that the job's definition has.
+    pub secrets_digest: String,
 }
 
 /// What the security phase requires of an instance, and the files of its certificate.
@@ -180,6 +191,11 @@ pub struct PathValues {
     /// The folder that has a folder for each setting of the type `folder`;
     /// empty if the inventory gives none.
     pub files: String,
+    /// The folder with the Python packages of its setting of the type `requirements`;
+    /// empty if the inventory gives none.
+    pub wheels: String,
+    /// The folder that has all packages of the host, also those of jobs.
+    pub packages: String,
     /// The folder with the service's hooks.
     pub hooks: String,
     /// The folder in which sdtd keeps the state of the instance's unit.

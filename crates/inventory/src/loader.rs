@@ -22,7 +22,8 @@ use crate::model::cluster::Cluster;
 use crate::model::security::SecuritySwitch;
 use crate::read::reader::{InventoryReader, ReadContext, describe_value};
 use crate::read::{
-    apps, charts, connectors, firewall, folder_setting, hosts, jobs, security, services, topics,
+    apps, charts, connectors, firewall, folder_setting, hosts, jobs, program_variables, security,
+    services, topics,
 };
 use crate::rules::cluster::check_rules;
 use crate::schema::keys;
@@ -120,7 +121,7 @@ fn findings_to_show(path: &Path, text: &str, findings: Vec<Finding>) -> Findings
     if findings.is_empty() {
         return Findings::new(path, text, findings);
     }
-    Findings::new(path, &apps::star_out_app_secrets(text), findings)
+    Findings::new(path, &program_variables::star_out_secrets(text), findings)
 }
 
 fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
@@ -195,13 +196,14 @@ fn read_inventory(
         },
         secrets_file: security::find_secrets_file(context, &root),
         excluded_files: reader.excluded_files,
+        secret_sources: reader.secret_sources,
         findings: reader.findings,
     };
     let mut cluster = read_cluster(&mut reader, &root, &apps);
-    let mut later_findings = reader.findings;
+    let mut later_findings = std::mem::take(&mut reader.findings);
 
     if let Some(cluster) = &mut cluster {
-        apps.store_in_cluster(cluster);
+        apps.store_in_cluster(&reader, cluster);
         later_findings.extend(check_rules_with_all_ports(cluster, &root, &catalog));
     }
 
@@ -228,7 +230,11 @@ fn substitute_in_sections(
         let references = match section.key.as_str() {
             // It only holds anchors. Their values are checked where an alias uses them.
             "x" => continue,
-            "jobs" | "connectors" => ReferencePolicy::Keep,
+            "connectors" => ReferencePolicy::Keep,
+            "jobs" => {
+                jobs::prepare_variables(&mut section.node);
+                ReferencePolicy::Keep
+            }
             "apps" => {
                 apps::escape_host_variables(&mut section.node);
                 ReferencePolicy::Keep
@@ -278,7 +284,9 @@ fn read_cluster(
     let prefix = read_prefix(reader, root);
     let hosts = hosts::read_hosts(reader, root);
     let connectors = connectors::read_connectors(reader, root);
-    let references = Vec::from_iter(apps.references().chain(connectors.references()));
+    let jobs = jobs::read_jobs(reader, root);
+    let references = apps.references().chain(connectors.references());
+    let references: Vec<_> = references.chain(jobs.references()).collect();
     let mut services = services::read_services(reader, root, &hosts, &references);
     if let Some(prefix) = &prefix {
         for service in services.values_mut() {
@@ -287,7 +295,7 @@ fn read_cluster(
     }
 
     let topics = topics::read_topics(reader, root, &services);
-    let jobs = jobs::read_jobs(reader, root, &services);
+    let jobs = jobs.complete(reader, &mut services);
     let charts = charts::read_charts(reader, root, &services, &topics);
     let mut security = security::read_security(reader, root, &services);
     let connectors = connectors.complete(reader, &mut services, &topics, &mut security);

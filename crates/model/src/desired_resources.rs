@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::ServiceName;
+use crate::id::{JobName, LoginName, ServiceName};
 
 /// The keys of settings, by the name of their topic.
 pub type TopicKeys = BTreeMap<String, BTreeSet<String>>;
@@ -67,9 +67,12 @@ pub struct DesiredJob {
     pub engine: ServiceName,
     /// Its file on this machine.
     pub file: PathBuf,
-    /// Its further jars on this machine, in the order of [`JobDefinition::jars`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub jar_files: Vec<PathBuf>,
+    /// The files of its folder on this machine, by their paths in the folder.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub folder_files: BTreeMap<String, PathBuf>,
+    /// For those of its secrets that are the password of a login under `users:`, that login.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub logins: BTreeMap<String, LoginName>,
     /// The seconds that it may take from its submission to its first checkpoint.
     pub ready_within: u64,
     /// Its program and settings.
@@ -83,9 +86,25 @@ pub struct JobDefinition {
     pub kind: String,
     /// The SHA-256 of its file.
     pub sha256: String,
-    /// The SHA-256 of each further jar that it needs.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub jars: Vec<String>,
+    /// The folder that has its file; `None` if the job is that file alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<JobFolder>,
+    /// The name of the package with its further jars, which each host of its engine has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jar_package: Option<ServiceName>,
+    /// The name of the package with its Python requirements, without the suffix for a host's Python.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wheel_package: Option<ServiceName>,
+    /// Its environment variables, with their references not yet replaced.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
+    /// The names of its secret environment variables. Only the engine's hosts have their values.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub secrets: BTreeSet<String>,
+    /// A salted digest of those values; empty without secrets. The planner sets it, since the hosts
+    /// keep the generated ones.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub secrets_digest: String,
     /// The main class of a jar; `None` if the jar's manifest names it.
     pub class: Option<String>,
     /// The arguments of the program.
@@ -94,4 +113,45 @@ pub struct JobDefinition {
     pub parallelism: u16,
     /// Upstream keys for this job.
     pub config: BTreeMap<String, String>,
+}
+
+impl JobDefinition {
+    /// Returns the keys of the inventory in which two versions of a job differ.
+    #[must_use]
+    pub fn changed_keys(&self, other: &Self) -> Vec<&'static str> {
+        let has_other_file = self.sha256 != other.sha256 || self.kind != other.kind;
+        let has_other_secrets =
+            self.secrets != other.secrets || self.secrets_digest != other.secrets_digest;
+        let comparisons = [
+            ("file", has_other_file),
+            ("from", self.folder != other.folder && !has_other_file),
+            ("jars", self.jar_package != other.jar_package),
+            ("python", self.wheel_package != other.wheel_package),
+            ("env", self.env != other.env),
+            ("secrets", has_other_secrets),
+            ("class", self.class != other.class),
+            ("args", self.args != other.args),
+            ("parallelism", self.parallelism != other.parallelism),
+            ("config", self.config != other.config),
+        ];
+        comparisons
+            .into_iter()
+            .filter_map(|(key, differs)| differs.then_some(key))
+            .collect()
+    }
+}
+
+/// The folder of a job that consists of several files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobFolder {
+    /// A SHA-256 over the paths and contents of its files.
+    pub sha256: String,
+    /// The path of the job's file in it.
+    pub entry: String,
+}
+
+/// Returns the name of the engine's setting that holds the value of a job's secret variable.
+#[must_use]
+pub fn job_secret_setting(job: &JobName, variable: &str) -> String {
+    format!("job_secret.{job}.{variable}")
 }

@@ -35,7 +35,7 @@ pub mod units;
 pub use clock::{unix_time_ms, unix_time_seconds};
 pub use desired_resources::{
     ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, FEW_REPLICAS_KEY, JobDefinition,
-    TopicKeys,
+    JobFolder, TopicKeys, job_secret_setting,
 };
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

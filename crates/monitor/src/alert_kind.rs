@@ -35,6 +35,8 @@ pub enum AlertKind {
     ConnectorDown,
     /// A connector has lately put bad messages aside.
     ConnectorRejects,
+    /// A job makes no progress: it has stalled or failed, or keeps starting.
+    JobDown,
     /// A consumer group's offset is beyond the end of a partition, which has lost messages.
     GroupBeyondEnd,
     /// Several hosts were without power at the same time, within the last day.
@@ -81,7 +83,7 @@ pub struct AlertDefinition {
 
 impl AlertKind {
     /// All kinds, causes first.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::HostDown,
         Self::HostRefuses,
         Self::InstanceDown,
@@ -91,6 +93,7 @@ impl AlertKind {
         Self::ReplicasMissing,
         Self::ConnectorDown,
         Self::ConnectorRejects,
+        Self::JobDown,
         Self::GroupBeyondEnd,
         Self::PowerCut,
         Self::RootReadOnly,
@@ -156,6 +159,11 @@ impl AlertKind {
                 0,
                 "Connector {subject} puts bad messages aside",
                 "The other messages go on. `sdtd status` says where the bad ones are.",
+            ),
+            Self::JobDown => (
+                120,
+                "Job {subject} makes no progress",
+                "`sdtd jobs logs {subject}` shows why.",
             ),
             Self::GroupBeyondEnd => (
                 0,

@@ -124,6 +124,10 @@ impl Alert {
                 let mut statuses = snapshot.instances.iter().flat_map(|one| &one.status);
                 statuses.all(|status| status.connectors.is_none())
             }
+            AlertKind::JobDown => {
+                let mut statuses = snapshot.instances.iter().flat_map(|one| &one.status);
+                statuses.all(|status| status.jobs.is_none())
+            }
             AlertKind::MetricAboveLimit => {
                 instance.is_some_and(|instance| instance.metrics.is_empty())
             }
@@ -250,6 +254,11 @@ impl AlertTracker {
                 .iter()
                 .filter_map(find_connector_alert),
         );
+        let jobs = snapshot.jobs().into_iter().filter(|job| job.is_faulty());
+        alerts.extend(jobs.map(|job| Alert {
+            cause: job.description().to_owned(),
+            ..Alert::new(AlertKind::JobDown, &job.name)
+        }));
         alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
         let groups = snapshot.groups.iter();
         let beyond_end =

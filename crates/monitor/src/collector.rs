@@ -12,6 +12,7 @@ use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::view::cluster_description::{HostDescription, RoleMetrics};
 use sdtd_plan_model::ClusterView;
 use sdtd_plan_model::connector_model::{ObservedConnector, join_reports};
+use sdtd_plan_model::job_model::JobReport;
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
 use sdtd_run::{Observed, Session};
@@ -67,6 +68,17 @@ impl ClusterSnapshot {
             let reports = instance.status.iter().flat_map(|one| &one.connectors);
             reports.flatten().map(|report| (&instance.id.host, report))
         }))
+    }
+
+    /// Returns the jobs of all engines, each as the first instance that answers reports it, sorted
+    /// by name.
+    #[must_use]
+    pub fn jobs(&self) -> Vec<&JobReport> {
+        let statuses = self.instances.iter().flat_map(|instance| &instance.status);
+        let mut jobs: Vec<_> = statuses.flat_map(|status| &status.jobs).flatten().collect();
+        jobs.sort_by_key(|job| &job.name);
+        jobs.dedup_by_key(|job| &job.name);
+        jobs
     }
 
     /// Returns the partitions of all topics, including internal ones.

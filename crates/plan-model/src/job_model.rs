@@ -23,6 +23,10 @@ pub struct JobRun {
     /// has added.
     #[serde(default)]
     pub ignores_extra_state: bool,
+    /// The saved state that it gives up, since it was told to start without. The engine must not
+    /// continue the checkpoints that the program has placed by itself either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discards: Option<String>,
 }
 
 /// The stored record of a job: its latest run, and whether that version has proved to work.
@@ -60,6 +64,8 @@ pub enum JobState {
     Starting,
     /// It runs, and has completed a checkpoint since its last failure.
     Running,
+    /// It runs and has input, but has made no progress for a while.
+    Stalled,
     /// It had a failure, and the engine tries again.
     Restarting,
     /// It had a failure, and the engine has given up.
@@ -71,10 +77,13 @@ pub enum JobState {
 }
 
 impl JobState {
-    /// Whether the run is starting, running or restarting.
+    /// Whether the run is starting, running, stalled or restarting.
     #[must_use]
     pub fn is_active(self) -> bool {
-        matches!(self, Self::Starting | Self::Running | Self::Restarting)
+        matches!(
+            self,
+            Self::Starting | Self::Running | Self::Stalled | Self::Restarting
+        )
     }
 
     /// Returns the state's name for people, which is also its name in JSON.
@@ -84,6 +93,7 @@ impl JobState {
             Self::Absent => "absent",
             Self::Starting => "starting",
             Self::Running => "running",
+            Self::Stalled => "stalled",
             Self::Restarting => "restarting",
             Self::Failed => "failed",
             Self::Stopped => "stopped",
@@ -106,6 +116,48 @@ pub struct JobStatus {
     /// The latest saved state that this run wrote. Engines need not report it while the run is
     /// active.
     pub restore_point: Option<String>,
+    /// Its records since its last start.
+    #[serde(flatten)]
+    pub flow: JobFlow,
+}
+
+/// The records that a job has processed since its last start. A figure is `None` if it is unknown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JobFlow {
+    /// The records that it has read.
+    pub records_in: Option<u64>,
+    /// The records that it has written.
+    pub records_out: Option<u64>,
+    /// The messages in its topics that it has not read yet.
+    pub lag: Option<u64>,
+}
+
+/// A job as an instance of its engine reports it to monitors.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobReport {
+    /// The job's name.
+    pub name: String,
+    /// The status of its latest run.
+    #[serde(flatten)]
+    pub status: JobStatus,
+}
+
+impl JobReport {
+    /// Whether it should do its work and does not. Somebody wanted a stop.
+    #[must_use]
+    pub fn is_faulty(&self) -> bool {
+        !matches!(
+            self.status.state,
+            JobState::Running | JobState::Finished | JobState::Stopped
+        )
+    }
+
+    /// Returns the cause of its failure, or else a few words on its state.
+    #[must_use]
+    pub fn description(&self) -> &str {
+        self.status.error.last().unwrap_or(&self.status.detail)
+    }
 }
 
 /// A deployed job: its record, and the present status of its run.

@@ -17,7 +17,7 @@ use crate::hosts::paths::HostPaths;
 use crate::input::{PackageTrees, PlanError, PlanInput};
 use crate::packages;
 use crate::packages::HostPackage;
-use crate::packages::extra_files::opaque_files_package;
+use crate::packages::extra_files::AddedPackage;
 use crate::parallel;
 use crate::placement::heaps::HeapSizes;
 use crate::placement::{Placement, place_instances};
@@ -149,8 +149,10 @@ fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) 
         let tree = if input.options.is_rollback {
             previous_package(input, &service, paths, facts)
         } else if let Some(wanted) = input.cluster.services.get(&service) {
-            let extra = opaque_files_package(wanted, placement, target, input.packages);
-            trees.extend(extra.map(|(files, tree)| ((name.clone(), files), tree)));
+            for added in AddedPackage::on_host(wanted, placement, name, facts) {
+                let tree = added.package_for_host(paths, facts, input.packages);
+                trees.insert((name.clone(), added.name), tree);
+            }
             packages::package_for_host(input.catalog, wanted, target, input.packages)
         } else {
             None

@@ -95,7 +95,7 @@ def start_batch(request: BatchRequest):
 
 @routes.get("/status/{task_id}")
 def read_status(task_id: int):
-    """The state of a batch: queued, running, done or failed. `sdtd logs --only batch` says why one has failed."""
+    """The state of a batch: queued, running, done or failed. `sdtd jobs logs batch` says why one has failed."""
     task = find_task(task_id)
     del task["result"]
     return task

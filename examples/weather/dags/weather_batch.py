@@ -31,7 +31,7 @@ def weather_batch_processing():
     def check_stream():
         """Fails until observations come through the stream, which also fills the raw zone."""
         if not call_api("/speed/latest"):
-            raise RuntimeError("no observation has arrived in the last hour: see `sdtd logs --only stream --only producer`")
+            raise RuntimeError("no observation has arrived in the last hour: see `sdtd jobs logs stream` and `sdtd logs --only producer`")
 
     @task(execution_timeout=timedelta(hours=2))
     def process_batch():
@@ -45,7 +45,7 @@ def weather_batch_processing():
             except OSError as error:
                 print(f"the API does not answer at the moment: {error}")
         if state != "done":
-            raise RuntimeError(f"task {task_id} has failed: see `sdtd logs --only batch`")
+            raise RuntimeError(f"task {task_id} has failed: see `sdtd jobs logs batch`")
         return task_id
 
     @task

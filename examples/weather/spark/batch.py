@@ -1,16 +1,24 @@
-"""The Spark application of the batch layer: computes all views from the whole raw zone, for the task in $TASK_ID.
+"""The job of the batch layer: for each task that the API puts into the table batch_tasks, it computes all views from the whole raw zone.
 
 It replaces the tables in PostgreSQL and completes the task in one transaction. So readers see the old views or the new
-ones, and a run that dies can simply be repeated.
+ones, and a task that is `running` when this program looks for work was cut off, and can simply be repeated.
 """
 
+import logging
 import os
+import threading
+import time
 
 import psycopg
 from psycopg.types.json import Jsonb
 from pyspark.sql import SparkSession
 
 from observations import parse_observations
+
+MAX_ATTEMPTS = 3
+TIME_LIMIT_S = 30 * 60
+
+log = logging.getLogger("batch")
 
 # The past has one observation a day, the present thousands. Going through days gives each day the same weight.
 # The city Test is where check.py sends its observations.
@@ -49,13 +57,22 @@ def replace_table(database, table, rows):
             copy.write_row(row)
 
 
-def main():
-    task_id = os.environ["TASK_ID"]
+def claim_task():
+    """Marks the oldest unfinished task as running and returns its ID; None if there is none."""
+    with psycopg.connect(os.environ["DATABASE_URL"]) as database:
+        database.execute("UPDATE batch_tasks SET state = 'failed', ended = now() WHERE state = 'running' AND attempts >= %s", [MAX_ATTEMPTS])
+        task = database.execute("""
+            UPDATE batch_tasks SET state = 'running', attempts = attempts + 1
+            WHERE id = (SELECT min(id) FROM batch_tasks WHERE state IN ('queued', 'running')) RETURNING id""").fetchone()
+    return task[0] if task else None
+
+
+def run_task(spark, task_id):
+    """Computes the views and the task's own result, and marks the task as done."""
     with psycopg.connect(os.environ["DATABASE_URL"]) as database:
         task = database.execute("SELECT cities, start_date, end_date FROM batch_tasks WHERE id = %s", [task_id])
         cities, start_date, end_date = task.fetchone()
 
-    spark = SparkSession.builder.appName(f"weather-batch-{task_id}").getOrCreate()
     messages = spark.read.parquet(os.environ["RAW_ZONE"])
     # The raw zone has an observation twice if it was sent twice.
     observations = parse_observations(messages, "topic").dropDuplicates(["topic", "id"]).cache()
@@ -68,12 +85,31 @@ def main():
         "observations": observations.count(),
         "cities": [row.asDict() for row in sorted(comparison) if not cities or row.city in cities],
     }
-    spark.stop()
 
     with psycopg.connect(os.environ["DATABASE_URL"]) as database:
         for table, rows in views.items():
             replace_table(database, table, rows)
         database.execute("UPDATE batch_tasks SET state = 'done', result = %s, ended = now() WHERE id = %s", [Jsonb(result), task_id])
+
+
+def main():
+    logging.basicConfig(level=logging.INFO, format="%(levelname)s %(message)s")
+    logging.getLogger("py4j").setLevel(logging.WARNING)
+    while True:
+        try:
+            if task_id := claim_task():
+                # A session for each task, so that the executor's memory is free in between.
+                with SparkSession.builder.appName(f"weather-batch-{task_id}").getOrCreate() as spark:
+                    time_limit = threading.Timer(TIME_LIMIT_S, spark.sparkContext.cancelAllJobs)
+                    time_limit.start()
+                    try:
+                        run_task(spark, task_id)
+                    finally:
+                        time_limit.cancel()
+                log.info("task %d is done", task_id)
+        except Exception:
+            log.exception("this attempt has failed")
+        time.sleep(5)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The Spark application that never ends. It has three queries, each with a checkpoint of its own in HDFS:
+"""The job that never ends. It has three queries, for each of which sdtd keeps a checkpoint in HDFS:
 
     speed       weather_data_v2                  ->  weather_speed, which Telegraf carries into both InfluxDBs
     cassandra   weather_data_v2                  ->  the table weather.observations
@@ -97,7 +97,6 @@ def start_archive(messages):
 def main():
     spark = (
         SparkSession.builder.appName("weather-stream")
-        .config("spark.sql.streaming.checkpointLocation", os.environ["CHECKPOINTS"])
         # How often a query without a trigger asks Kafka for news. The default of 10 ms would keep a small host busy.
         .config("spark.sql.streaming.pollingDelay", "500ms")
         .getOrCreate()
@@ -107,7 +106,7 @@ def main():
     start_cassandra(observations)
     start_archive(read_topics(spark, "weather_data_v2,weather_history"))
     print("the queries speed, cassandra and archive have started", flush=True)
-    # This raises the error of the first query that fails. The app then ends, and is started again.
+    # This raises the error of the first query that fails. The job then ends, and is started again.
     spark.streams.awaitAnyTermination()
 
 

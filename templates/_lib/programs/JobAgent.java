@@ -7,14 +7,16 @@ import java.net.URL;
 import java.nio.file.Files;
 import java.util.*;
 import java.util.concurrent.Executors;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
+import java.util.function.Predicate;
+import java.util.stream.Collectors;
 import java.util.zip.ZipEntry;
 import java.util.zip.ZipOutputStream;
 import org.apache.hadoop.fs.FSDataOutputStream;
+import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.ObjectMapper;
+import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.node.ObjectNode;
 
 /**
  * Answers sdtd's requests about jobs (docs/design/jobs.md), and keeps their records and files in the engine's storage. A
@@ -22,51 +24,42 @@ import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.ObjectMapper;
  */
 abstract class JobAgent {
     static final ObjectMapper JSON = new ObjectMapper();
-    /** The folder with the compiled classes of the agent. */
-    static final File CLASSES = new File(System.getProperty("sdtd.classes"));
     /** The most bytes of text in one answer; sdtd reads lines of up to 64 KiB. */
     static final int ANSWER_BYTES = 60_000;
 
-    /** The engine's folder in HDFS or on the disk, as a URL. */
-    static final String STORAGE = System.getenv("JOB_STORAGE");
+    /** How many states and runs of earlier versions stay, besides those that the latest run needs. */
+    private static final int KEPT_VERSIONS = 2;
 
     final JobStorage storage = new JobStorage();
+    /** The engine's folder in HDFS or on the disk, as a URL. */
+    final String storageUrl = JobValues.loadHostValues().getProperty("storage");
     /** The folder that has a folder for each job. */
-    final String root = STORAGE + "/jobs";
-    private final Properties references = new Properties();
+    final String root = storageUrl + "/jobs";
     private FSDataOutputStream upload;
 
     JobAgent() throws IOException {
-        references.load(JobAgent.class.getResourceAsStream("/references.properties"));
     }
 
-    /** Throws if it is certain that the run would not start. */
-    abstract void checkRun(Run run) throws Exception;
+    /** Throws if it is certain that the run would not start, or that the state of `continued` does not fit; that can be null. */
+    abstract void checkRun(JobRun run, JobRun continued) throws Exception;
 
     /** Submits the run to the engine. */
-    abstract void submitRun(Run run) throws Exception;
+    abstract void submitRun(JobRun run) throws Exception;
 
     /** Returns the state of the run; throws if the engine does not answer. */
-    abstract Status fetchStatus(Run run) throws Exception;
+    abstract Status fetchStatus(JobRun run) throws Exception;
 
     /** Asks the run to save its state and end. */
-    abstract void stopRun(Run run) throws Exception;
+    abstract void stopRun(JobRun run) throws Exception;
 
     /** Asks the run to end at once. */
-    abstract void cancelRun(Run run) throws Exception;
+    abstract void cancelRun(JobRun run) throws Exception;
 
     /** Writes a savepoint of the run, and returns its path. */
-    abstract String writeSavepoint(Run run) throws Exception;
+    abstract String writeSavepoint(JobRun run) throws Exception;
 
     /** Returns the end of the log of the run. */
-    abstract String readLog(Run run) throws Exception;
-
-    /** An error whose message is complete without a stack trace. */
-    static final class Refusal extends RuntimeException {
-        Refusal(String message) {
-            super(message);
-        }
-    }
+    abstract String readLog(JobRun run) throws Exception;
 
     /** The answer to the request `status`. */
     public static final class Status {
@@ -74,66 +67,7 @@ abstract class JobAgent {
         public String detail = "";
         public List<String> error = List.of();
         public String restore_point;
-    }
-
-    /** One submission of a job. */
-    final class Run {
-        final String job, id, kind, folder;
-        /** The saved state to start from, and the main class; each can be null. */
-        final String from, mainClass;
-        final int parallelism;
-        final boolean ignoresExtraState;
-        /** The job's file in the storage. */
-        final Path file;
-        /** Its further jars in the storage. */
-        final List<Path> jars = new ArrayList<>();
-        private final JsonNode definition;
-
-        Run(String job, JsonNode run) {
-            this.job = job;
-            definition = run.path("definition");
-            id = run.path("id").asText();
-            from = run.path("from").textValue();
-            ignoresExtraState = run.path("ignores_extra_state").asBoolean();
-            kind = definition.path("kind").asText();
-            mainClass = definition.path("class").textValue();
-            parallelism = definition.path("parallelism").asInt();
-            folder = root + "/" + job;
-            file = new Path(folder + "/files/" + definition.path("sha256").asText() + "." + kind);
-            definition.path("jars").forEach(sha256 -> jars.add(new Path(folder + "/files/" + sha256.asText() + ".jar")));
-        }
-
-        /** Returns the program's arguments, with references replaced. */
-        List<String> resolveArguments() {
-            var arguments = new ArrayList<String>();
-            definition.path("args").forEach(argument -> arguments.add(replaceReferences(argument.asText())));
-            return arguments;
-        }
-
-        /** Returns the job's settings, with references replaced. */
-        Map<String, String> resolveConfig() {
-            var config = new TreeMap<String, String>();
-            definition.path("config").fields().forEachRemaining(entry -> config.put(entry.getKey(), replaceReferences(entry.getValue().asText())));
-            return config;
-        }
-
-        /** Returns the text of a job that is a script, with references replaced if it is SQL. */
-        String readScript() throws IOException {
-            var text = storage.readText(file);
-            return kind.equals("sql") ? replaceReferences(text) : text;
-        }
-
-        /** Replaces each reference, such as ${job.name}, by its value; throws for an unknown one. */
-        private String replaceReferences(String text) {
-            references.setProperty("job.name", job);
-            return Pattern.compile("\\$\\{(\\w+\\.[\\w.]+)}").matcher(text).replaceAll(reference -> {
-                var value = references.getProperty(reference.group(1));
-                if (value == null) {
-                    throw new Refusal(reference.group() + " is unknown; this cluster has " + String.join(", ", new TreeSet<>(references.stringPropertyNames())));
-                }
-                return Matcher.quoteReplacement(value);
-            });
-        }
+        public Long records_in, records_out, lag;
     }
 
     /** Answers the requests on standard input, and ends the process with that input, even during a request. */
@@ -168,7 +102,7 @@ abstract class JobAgent {
 
     /** Does what a request asks for, and returns its result; null if it has none. */
     private Object answerRequest(JsonNode request) throws Exception {
-        var run = new Run(request.path("job").asText(), request.path("run"));
+        var run = new JobRun(request.path("job").asText(), request.path("run"));
         var record = new Path(run.folder, "record.json");
         switch (request.path("do").asText()) {
             case "list":
@@ -178,22 +112,23 @@ abstract class JobAgent {
             case "write":
                 storage.writeText(record, request.get("record").toString());
                 return null;
+            case "has":
+                return storage.files.exists(run.locateFile(request.get("file").asText()));
             case "store":
-                storePart(run, Base64.getDecoder().decode(request.get("part").asText()));
+                storePart(run.locateFile(request.get("file").asText()), Base64.getDecoder().decode(request.get("part").asText()));
                 return null;
             case "prune":
-                for (var file : storage.findFiles(run.folder + "/files/*")) {
-                    var name = file.getPath().getName();
-                    if (!name.equals(run.file.getName()) && run.jars.stream().noneMatch(jar -> jar.getName().equals(name))) {
-                        storage.files.delete(file.getPath(), false);
-                    }
-                }
+                pruneFiles(run);
                 return null;
             case "check":
                 if (run.from != null && !storage.files.exists(new Path(run.from))) {
                     throw new Refusal(run.from + " does not exist");
                 }
-                checkRun(run);
+                run.requireEnvironment();
+                if (!run.hasPlannedSecrets()) {
+                    throw new Refusal("the engine's hosts have other values for its `secrets`: `sdtd deploy` sends the new ones");
+                }
+                checkRun(run, request.hasNonNull("continues") ? new JobRun(run.job, request.get("continues")) : null);
                 return null;
             case "submit":
                 try {
@@ -222,8 +157,8 @@ abstract class JobAgent {
     }
 
     /** Appends a part to the upload of a job's file. An empty part gives the file its name. */
-    private void storePart(Run run, byte[] part) throws IOException {
-        var partial = run.file.suffix("." + run.id);
+    private void storePart(Path file, byte[] part) throws IOException {
+        var partial = file.suffix(".part-" + ProcessHandle.current().pid());
         if (upload == null) {
             upload = storage.files.create(partial);
         }
@@ -232,8 +167,53 @@ abstract class JobAgent {
             upload.hsync();
             upload.close();
             upload = null;
-            storage.replaceFile(partial, run.file);
+            storage.replaceFile(partial, file);
         }
+    }
+
+    /** Deletes the files of other versions, and all but the latest of their states and runs. */
+    private void pruneFiles(JobRun run) throws IOException {
+        var needed = String.join(" ", run.id, String.valueOf(run.from), String.valueOf(run.discards), run.file.getName(), String.valueOf(run.archive));
+        deleteOldest(run.folder + "/files/*", 0, needed::contains);
+        deleteOldest(run.folder + "/state/*", KEPT_VERSIONS, needed::contains);
+        deleteOldest(run.folder + "/runs/*", KEPT_VERSIONS, run.id::equals);
+    }
+
+    /** Deletes the files and folders that match a pattern, except those whose names are needed and the latest `keptCount` others. */
+    void deleteOldest(String pattern, int keptCount, Predicate<String> isNeeded) throws IOException {
+        var others = Arrays.stream(storage.findFiles(pattern)).filter(file -> !isNeeded.test(file.getPath().getName()));
+        for (var file : others.sorted(Comparator.comparingLong(FileStatus::getModificationTime).reversed()).skip(keptCount).collect(Collectors.toList())) {
+            storage.files.delete(file.getPath(), true);
+        }
+    }
+
+    /** Returns the names of the jobs that the inventory had for this engine at the last deploy. */
+    static List<String> listInventoryJobs() {
+        var keys = JobValues.loadHostValues().stringPropertyNames().stream();
+        return keys.filter(key -> key.startsWith("job.")).map(key -> key.substring("job.".length())).sorted().collect(Collectors.toList());
+    }
+
+    /** Returns a `JobReport` for each of these jobs, as a list in JSON. */
+    String reportJobs(List<String> jobs) throws Exception {
+        var reports = JSON.createArrayNode();
+        for (var job : jobs) {
+            var record = JSON.readTree(String.valueOf(storage.readText(new Path(root, job + "/record.json"))));
+            var status = record.isNull() ? new Status() : fetchStatus(new JobRun(job, record.path("run")));
+            status.state = record.path("phase").asText().equals("rejected") ? "failed" : status.state;
+            status.error = takeLastLines(status.error, 1);
+            reports.add(JSON.<ObjectNode>valueToTree(status).put("name", job));
+        }
+        return reports.toString();
+    }
+
+    /** Returns the address and HTTP port of each of the engine's servers that can be the leader. */
+    static String[] listServers() {
+        return JobValues.loadHostValues().getProperty("servers").split(" ");
+    }
+
+    /** Returns the folder with the compiled classes of the agent. */
+    static File locateClasses() {
+        return new File(System.getProperty("sdtd.classes"));
     }
 
     /** Returns the last messages of an error, without repetitions, stack frames and a parser's list of tokens. */
@@ -260,7 +240,7 @@ abstract class JobAgent {
     /** Returns a jar with the agent's classes and these further files. */
     static byte[] buildJar(Map<String, byte[]> files) throws IOException {
         var entries = new TreeMap<>(files);
-        for (var file : CLASSES.listFiles()) {
+        for (var file : locateClasses().listFiles()) {
             entries.put(file.getName(), Files.readAllBytes(file.toPath()));
         }
         var bytes = new ByteArrayOutputStream();

@@ -22,11 +22,16 @@ final class JobStorage {
     JobStorage() throws IOException {
         // The shared instance can be closed by a user's program.
         files = FileSystem.newInstance(new Configuration());
-        if (files instanceof LocalFileSystem) {
+        if (isLocal()) {
             // A checksum is a second file there, and two files can't be replaced at once.
             files.setWriteChecksum(false);
             files.setVerifyChecksum(false);
         }
+    }
+
+    /** Whether the storage is on this host's disk, and not in HDFS. */
+    boolean isLocal() {
+        return files instanceof LocalFileSystem;
     }
 
     /** Returns the text of a file; null if it does not exist. */

@@ -75,7 +75,8 @@ def build_environment(settings: Settings) -> dict[str, str]:
         "AIRFLOW_VAR_LOAD_BALANCER": settings["load_balancer"],
         "HOME": str(data),
         "MALLOC_ARENA_MAX": "2",
-        "PYTHONPATH": f"{settings['libraries']}:{CONFIG / 'python'}",
+        # Airflow's own versions come first: it may not work with others.
+        "PYTHONPATH": ":".join(filter(None, [settings["libraries"], settings["requirements"], str(CONFIG / "python")])),
         "PYTHONPYCACHEPREFIX": str(data / "pycache"),
         "PYTHONUNBUFFERED": "1",
         "TMPDIR": settings["tmp"],

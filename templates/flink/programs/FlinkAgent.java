@@ -3,10 +3,12 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.*;
 import java.net.HttpURLConnection;
+import java.net.URLEncoder;
 import java.nio.file.Files;
 import java.nio.file.StandardOpenOption;
 import java.time.Instant;
 import java.util.*;
+import java.util.jar.JarInputStream;
 import java.util.zip.*;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
@@ -19,6 +21,10 @@ import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.node.ObjectNode;
 public final class FlinkAgent extends JobAgent {
     /** The states of runs that have ended, by Flink's names for job states and job results. */
     private static final Map<String, String> END_STATES = Map.of("FINISHED", "finished", "SUCCEEDED", "finished", "FAILED", "failed", "CANCELED", "stopped");
+
+    private static final int MAX_SAVEPOINTS = 10;
+    /** How long a job with input may read nothing before it counts as stalled. Flink's rates cover a minute. */
+    private static final long STALLED_AFTER_MS = 70_000;
 
     /** The URL of the JobManager that answered last; a standby forwards requests to the leader. */
     private String jobManager;
@@ -58,13 +64,13 @@ public final class FlinkAgent extends JobAgent {
         for (var file : records) {
             var record = JSON.readTree(storage.readText(file.getPath()));
             var job = file.getPath().getParent().getName();
-            var status = fetchStatus(new Run(job, record.path("run")));
+            var status = fetchStatus(new JobRun(job, record.path("run")));
             // A savepoint among its checkpoints is from a stop. The next deploy decides about a run on trial.
             boolean wasStopped = status.restore_point != null && status.restore_point.contains("/savepoint-");
             if (record.path("phase").asText().equals("accepted") && status.state.equals("absent") && !wasStopped) {
                 var run = (ObjectNode) record.path("run");
                 try {
-                    submitRun(new Run(job, status.restore_point == null ? run : run.put("from", status.restore_point)));
+                    submitRun(new JobRun(job, status.restore_point == null ? run : run.put("from", status.restore_point)));
                 } catch (Refusal | IOException error) {
                     System.err.println("ERROR: job " + job + " was not submitted again: " + error.getMessage());
                 }
@@ -73,22 +79,67 @@ public final class FlinkAgent extends JobAgent {
     }
 
     @Override
-    void checkRun(Run run) throws Exception {
+    void checkRun(JobRun run, JobRun continued) throws Exception {
         int slots = fetchJson("/overview").path("slots-total").asInt();
         if (slots < run.parallelism) {
             throw new Refusal("its parallelism is " + run.parallelism + ", but the TaskManagers have " + slots + " slots in all");
         }
-        callJar(openJar(run), "plan", buildRequest(run));
+        var operators = describeOperators(run);
+        var misfit = continued == null ? null : FlinkStateFit.explainMisfit(readOperators(continued), operators, run.kind.equals("sql"));
+        if (misfit != null) {
+            throw new Refusal("its saved state does not fit this version: " + misfit + ". `sdtd jobs start " + run.job + " --fresh` starts it without that state");
+        }
+    }
+
+    /** Has the JobManager plan a run, stores the description of its operators, and returns that. */
+    private String describeOperators(JobRun run) throws IOException {
+        var request = buildRequest(run);
+        var file = storage.files.makeQualified(run.locateRunFile("operators"));
+        var arguments = new ArrayList<>(List.of(file.toString(), run.kind.equals("sql") ? "FlinkSqlJob" : findMainClass(run)));
+        arguments.addAll(run.resolveArguments());
+        request.put("entryClass", "FlinkOperators");
+        request.put("programArgsList", arguments);
+
+        var classFile = Files.readAllBytes(new File(locateClasses(), "FlinkOperators.class").toPath());
+        callJar(openJar(run, run.kind.equals("sql") ? Map.of() : Map.of("FlinkOperators.class", classFile)), "plan", request);
+        return Objects.toString(storage.readText(file), "");
+    }
+
+    /** Returns the description of an earlier run's operators; an empty text if that version can't be planned any more. */
+    private String readOperators(JobRun run) throws IOException {
+        var stored = storage.readText(run.locateRunFile("operators"));
+        try {
+            return stored != null ? stored : describeOperators(run);
+        } catch (Refusal | java.nio.file.NoSuchFileException error) {
+            System.err.println("the operators of the earlier version are unknown: " + error.getMessage());
+            return "";
+        }
+    }
+
+    private String findMainClass(JobRun run) throws IOException {
+        if (run.mainClass != null) {
+            return run.mainClass;
+        }
+        try (var jar = new JarInputStream(storage.files.open(run.file))) {
+            // Flink prefers the first of these.
+            for (var attribute : List.of("program-class", "Main-Class")) {
+                var name = jar.getManifest() == null ? null : jar.getManifest().getMainAttributes().getValue(attribute);
+                if (name != null) {
+                    return name;
+                }
+            }
+        }
+        throw new Refusal("the jar's manifest has no Main-Class: add `class:` to the job");
     }
 
     @Override
-    void submitRun(Run run) throws Exception {
+    void submitRun(JobRun run) throws Exception {
         var request = buildRequest(run);
         request.put("jobId", run.id);
         request.put("savepointPath", run.from);
         request.put("allowNonRestoredState", run.ignoresExtraState);
         try {
-            callJar(openJar(run), "run", request);
+            callJar(openJar(run, Map.of()), "run", request);
         } catch (Refusal refusal) {
             if (!refusal.getMessage().contains("DuplicateJobSubmissionException")) {
                 throw refusal;
@@ -97,8 +148,9 @@ public final class FlinkAgent extends JobAgent {
     }
 
     @Override
-    Status fetchStatus(Run run) throws IOException {
-        var job = fetchJson("/jobs/" + run.id);
+    Status fetchStatus(JobRun run) throws Exception {
+        // The JobManager logs an error for each request about a job that it does not know.
+        var job = fetchJson("/jobs").findValuesAsText("id").contains(run.id) ? fetchJson("/jobs/" + run.id) : JSON.missingNode();
         var state = job.path("state").asText();
         if (!job.isMissingNode() && !END_STATES.containsKey(state)) {
             return fetchActiveStatus(run, job);
@@ -119,42 +171,104 @@ public final class FlinkAgent extends JobAgent {
     }
 
     /** Returns the status of a job that has not ended. Flink calls it RUNNING before its tasks are, and between crashes. */
-    private Status fetchActiveStatus(Run run, JsonNode job) throws IOException {
+    private Status fetchActiveStatus(JobRun run, JsonNode job) throws Exception {
         var status = new Status();
         var checkpoints = fetchJson("/jobs/" + run.id + "/checkpoints");
-        var failure = fetchFailures(run).path(0);
-        int completed = checkpoints.at("/counts/completed").asInt();
-        boolean hasTasks = job.path("state").asText().equals("RUNNING") && job.at("/status-counts/RUNNING").asInt() > 0;
+        long checkpointMs = checkpoints.at("/latest/completed/trigger_timestamp").asLong();
+        var failures = new ArrayList<JsonNode>();
+        fetchFailures(run).forEach(failures::add);
         // Batch jobs write no checkpoints.
-        boolean hasProgress = checkpoints.isMissingNode() || checkpoints.at("/latest/completed/trigger_timestamp").asLong() > failure.path("timestamp").asLong();
-        if (hasTasks && hasProgress) {
+        failures.removeIf(failure -> checkpoints.isMissingNode() || failure.path("timestamp").asLong() < checkpointMs);
+
+        boolean hasTasks = job.path("state").asText().equals("RUNNING") && job.at("/status-counts/RUNNING").asInt() > 0;
+        if (hasTasks && (checkpoints.isMissingNode() || checkpointMs > 0 && failures.isEmpty())) {
+            int completed = checkpoints.at("/counts/completed").asInt();
             status.state = "running";
             status.detail = completed + (completed == 1 ? " checkpoint" : " checkpoints");
-        } else {
-            status.state = failure.isMissingNode() ? "starting" : "restarting";
-            status.error = summarizeError(failure.path("stacktrace").asText());
-            status.detail = hasTasks ? "waiting for a checkpoint" : "waiting for its tasks; free slots: " + fetchJson("/overview").path("slots-available");
+            addFlow(run, job, checkpoints, status);
+            return status;
+        }
+
+        status.state = failures.isEmpty() ? "starting" : "restarting";
+        status.detail = hasTasks ? "waiting for a checkpoint" : "waiting for its tasks; free slots: " + fetchJson("/overview").path("slots-available");
+        if (!failures.isEmpty()) {
+            // The later failures are often consequences of the first.
+            var trace = failures.get(failures.size() - 1).path("stacktrace").asText();
+            if (trace.contains("checkpoint tolerable failure threshold")) {
+                trace += "\n" + fetchCheckpointFailure(run, checkpoints);
+            }
+            status.error = summarizeError(trace);
+            status.detail = "failure " + failures.size() + " since its last checkpoint; " + status.detail;
         }
         return status;
     }
 
+    /** Returns the root cause of the last failed checkpoint. Flink has it only in the JobManager's log. */
+    private String fetchCheckpointFailure(JobRun run, JsonNode checkpoints) throws IOException {
+        var cause = checkpoints.at("/latest/failed/failure_message").asText();
+        var log = openRequest("GET", findJobManager() + "/jobmanager/log", 15).getInputStream();
+        try (var lines = new BufferedReader(new InputStreamReader(log, UTF_8))) {
+            boolean isAboutRun = false;
+            for (String line; (line = lines.readLine()) != null; ) {
+                isAboutRun = line.startsWith("[") ? line.contains("Decline checkpoint") && line.contains(run.id) : isAboutRun;
+                cause = isAboutRun && line.startsWith("Caused by: ") ? line : cause;
+            }
+        }
+        return cause;
+    }
+
+    /** Adds the records and the lag of a running job to its status, and finds out whether it has stalled. */
+    private void addFlow(JobRun run, JsonNode job, JsonNode checkpoints, Status status) throws Exception {
+        // The request for the job has made the JobManager ask for new metrics, in the background.
+        Thread.sleep(400);
+        var metrics = new HashMap<String, Double>();
+        long runningMs = Long.MAX_VALUE;
+        for (var vertex : job.path("vertices")) {
+            var path = "/jobs/" + run.id + "/vertices/" + vertex.path("id").asText() + "/subtasks/metrics";
+            var names = new ArrayList<>(fetchJson(path).findValuesAsText("id"));
+            names.removeIf(name -> !FlinkFlow.isUsed(name));
+            if (!names.isEmpty()) {
+                var values = fetchJson(path + "?agg=sum&get=" + URLEncoder.encode(String.join(",", names), UTF_8));
+                values.forEach(metric -> metrics.merge(metric.path("id").asText(), metric.path("sum").asDouble(), Double::sum));
+            }
+            runningMs = Math.min(runningMs, vertex.path("duration").asLong());
+        }
+
+        var flow = new FlinkFlow(metrics);
+        status.records_in = flow.recordsIn;
+        status.records_out = flow.recordsOut;
+        status.lag = flow.lag;
+
+        // A task that hangs on a record takes no checkpoint either.
+        var latest = checkpoints.at("/history/0");
+        boolean isBlocked = latest.path("status").asText().equals("IN_PROGRESS")
+            && job.path("now").asLong() - latest.path("trigger_timestamp").asLong() > STALLED_AFTER_MS;
+        boolean hasLag = flow.lag != null && flow.lag > 0;
+        if (flow.isIdle && runningMs > STALLED_AFTER_MS && (isBlocked || hasLag)) {
+            status.state = "stalled";
+            status.detail = "it has input, but has read nothing for more than a minute";
+            // A blocked source does not learn of new messages.
+            status.lag = hasLag ? flow.lag : null;
+        }
+    }
+
     /** Returns the recent failures of a run, the latest first. */
-    private JsonNode fetchFailures(Run run) throws IOException {
-        return fetchJson("/jobs/" + run.id + "/exceptions").at("/exceptionHistory/entries");
+    private JsonNode fetchFailures(JobRun run) throws IOException {
+        return fetchJson("/jobs/" + run.id + "/exceptions?maxExceptions=100").at("/exceptionHistory/entries");
     }
 
     /** Returns the result that Flink stored when the run ended; a missing node if there is none. */
-    private JsonNode readResult(Run run) throws IOException {
-        var files = storage.findFiles(STORAGE + "/results/" + run.id + "*.json");
+    private JsonNode readResult(JobRun run) throws IOException {
+        var files = storage.findFiles(storageUrl + "/results/" + run.id + "*.json");
         return files.length == 0 ? readArchivedResult(run) : JSON.readTree(storage.readText(files[0].getPath())).path("result");
     }
 
     /** Returns the same from the archive, which has the last answers of the API about a job. */
-    private JsonNode readArchivedResult(Run run) throws IOException {
+    private JsonNode readArchivedResult(JobRun run) throws IOException {
         var result = JSON.createObjectNode();
         // Later versions of Flink sort them by cluster and application.
-        var files = new ArrayList<>(List.of(storage.findFiles(STORAGE + "/archive/" + run.id)));
-        files.addAll(List.of(storage.findFiles(STORAGE + "/archive/*/applications/*/jobs/" + run.id)));
+        var files = new ArrayList<>(List.of(storage.findFiles(storageUrl + "/archive/" + run.id)));
+        files.addAll(List.of(storage.findFiles(storageUrl + "/archive/*/applications/*/jobs/" + run.id)));
         for (var file : files) {
             for (var answer : JSON.readTree(storage.readText(file.getPath())).path("archive")) {
                 var body = JSON.readTree(answer.path("json").asText());
@@ -169,14 +283,14 @@ public final class FlinkAgent extends JobAgent {
     }
 
     /** Returns the latest complete checkpoint or final savepoint of a run; null if it has none. */
-    private String findRestorePoint(Run run) throws IOException {
+    private String findRestorePoint(JobRun run) throws IOException {
         var folder = run.folder + "/state/" + run.id;
         var latest = Arrays.stream(storage.findFiles(folder + "/*/_metadata")).max(Comparator.comparingLong(FileStatus::getModificationTime));
         return latest.map(file -> folder + "/" + file.getPath().getParent().getName()).orElse(null);
     }
 
     @Override
-    void stopRun(Run run) throws Exception {
+    void stopRun(JobRun run) throws Exception {
         if (fetchJson("/jobs/" + run.id).path("job-type").asText().equals("BATCH")) {
             cancelRun(run);
         } else {
@@ -185,19 +299,21 @@ public final class FlinkAgent extends JobAgent {
     }
 
     @Override
-    void cancelRun(Run run) throws IOException {
+    void cancelRun(JobRun run) throws IOException {
         // The usual request is a PATCH, which HttpURLConnection can't send.
         fetchJson("/jobs/" + run.id + "/yarn-cancel");
     }
 
     /** Writes the savepoint outside of `state`: it commits no output, so it is no restore point (FLIP-193). */
     @Override
-    String writeSavepoint(Run run) throws Exception {
-        return waitForSavepoint(run, postJson("/jobs/" + run.id + "/savepoints", Map.of("target-directory", run.folder + "/savepoints")));
+    String writeSavepoint(JobRun run) throws Exception {
+        var path = waitForSavepoint(run, postJson("/jobs/" + run.id + "/savepoints", Map.of("target-directory", run.folder + "/savepoints")));
+        deleteOldest(run.folder + "/savepoints/*", MAX_SAVEPOINTS, String.valueOf(run.from)::contains);
+        return path;
     }
 
     /** Waits until a requested savepoint is complete, and returns its path; throws if it fails. */
-    private String waitForSavepoint(Run run, JsonNode trigger) throws Exception {
+    private String waitForSavepoint(JobRun run, JsonNode trigger) throws Exception {
         JsonNode progress;
         do {
             Thread.sleep(300);
@@ -211,9 +327,9 @@ public final class FlinkAgent extends JobAgent {
 
     /** Returns the lines of all JobManagers that name the run, and its failures, in the order of time. */
     @Override
-    String readLog(Run run) throws IOException {
+    String readLog(JobRun run) throws IOException {
         var lines = new TreeSet<String>();
-        for (var address : listJobManagers()) {
+        for (var address : listServers()) {
             try (var log = new BufferedReader(new InputStreamReader(openRequest("GET", "http://" + address + "/jobmanager/log", 15).getInputStream(), UTF_8))) {
                 log.lines().filter(line -> line.startsWith("[") && line.contains(run.id) && !line.contains("Triggering checkpoint")).forEach(lines::add);
             } catch (IOException | UncheckedIOException unreachable) {
@@ -246,7 +362,7 @@ public final class FlinkAgent extends JobAgent {
     }
 
     /** Returns the part of a request that is the same for planning a run and for submitting it. */
-    private Map<String, Object> buildRequest(Run run) {
+    private Map<String, Object> buildRequest(JobRun run) {
         var config = run.resolveConfig();
         config.put("pipeline.name", run.job);
         config.put("execution.checkpointing.dir", run.folder + "/state");
@@ -255,26 +371,29 @@ public final class FlinkAgent extends JobAgent {
         return request;
     }
 
-    /** Opens the user's jar, or builds one around the user's SQL. */
-    private InputStream openJar(Run run) throws IOException {
-        var jar = run.kind.equals("sql") ? buildSqlJar(run.readScript()) : storage.files.open(run.file);
-        return run.jars.isEmpty() ? jar : addLibraries(jar, run);
-    }
+    /** Opens the user's jar, or builds one around the user's SQL. It gets these files, and the run's further jars in `lib`. */
+    private InputStream openJar(JobRun run, Map<String, byte[]> files) throws IOException {
+        var libraries = run.listJars();
+        var jar = run.kind.equals("sql") ? buildSqlJar(run.readScript(storage)) : storage.files.open(run.file);
+        if (files.isEmpty() && libraries.isEmpty()) {
+            return jar;
+        }
 
-    /** Returns a copy of a jar with the run's further jars in its folder `lib`, where Flink looks for them. */
-    private InputStream addLibraries(InputStream jar, Run run) throws IOException {
         var copy = Files.createTempFile("job", ".jar");
         try (var from = new ZipInputStream(new BufferedInputStream(jar)); var to = new ZipOutputStream(new BufferedOutputStream(Files.newOutputStream(copy)))) {
+            to.setLevel(Deflater.BEST_SPEED);
             for (var entry = from.getNextEntry(); entry != null; entry = from.getNextEntry()) {
                 to.putNextEntry(new ZipEntry(entry.getName()));
                 from.transferTo(to);
             }
+            for (var file : files.entrySet()) {
+                to.putNextEntry(new ZipEntry(file.getKey()));
+                to.write(file.getValue());
+            }
             to.setLevel(Deflater.NO_COMPRESSION);
-            for (var library : new LinkedHashSet<>(run.jars)) {
-                to.putNextEntry(new ZipEntry("lib/" + library.getName()));
-                try (var bytes = storage.files.open(library)) {
-                    bytes.transferTo(to);
-                }
+            for (int index = 0; index < libraries.size(); index++) {
+                to.putNextEntry(new ZipEntry("lib/" + index + "-" + libraries.get(index).getFileName()));
+                Files.copy(libraries.get(index), to);
             }
         }
         return Files.newInputStream(copy, StandardOpenOption.DELETE_ON_CLOSE);
@@ -336,7 +455,7 @@ public final class FlinkAgent extends JobAgent {
 
     /** Returns the URL of a JobManager that reaches the leader; throws if there is none. */
     private String findJobManager() {
-        for (var address : listJobManagers()) {
+        for (var address : listServers()) {
             try {
                 if (jobManager == null && openRequest("GET", "http://" + address + "/overview", 10).getResponseCode() == 200) {
                     jobManager = "http://" + address;
@@ -346,10 +465,5 @@ public final class FlinkAgent extends JobAgent {
             }
         }
         return Optional.ofNullable(jobManager).orElseThrow(() -> new Refusal("no JobManager is the leader"));
-    }
-
-    /** Returns the address and REST port of each JobManager. */
-    private static String[] listJobManagers() {
-        return System.getenv("SDTD_MEMBERS_JOBMANAGER").split(" ");
     }
 }

@@ -16,7 +16,7 @@ public final class FlinkSqlJob {
     private static final String RESERVED_KEYS = "execution\\.(state-recovery\\.path|savepoint\\.path|checkpointing\\.(dir|create-subdir|externalized.*))|state\\.checkpoints\\.dir";
 
     public static void main(String[] arguments) throws Exception {
-        var script = new String(FlinkSqlJob.class.getResourceAsStream("/job.sql").readAllBytes(), UTF_8);
+        var script = new String(Thread.currentThread().getContextClassLoader().getResourceAsStream("job.sql").readAllBytes(), UTF_8);
         var settings = new Configuration();
         var statements = new ArrayList<String>();
         for (var statement : SqlScript.splitStatements(script, SqlScript.STANDARD_STRING)) {

@@ -5,5 +5,5 @@
 storage=${JOB_STORAGE#file://}
 data=${storage%/*}
 # The recovery folder of a later version inherits the flag of the data folder. Logs and tables must not.
-mkdir -p "$storage/jobs" "$data/work" || exit
+mkdir -p "$storage/jobs" "$data/work" "$data/pycache" || exit
 make_synchronous "$data" -type d \( -path "$data" -o -path "$data/recovery-*" -o -path "$storage/jobs*" \)

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.*;
 import java.nio.file.Files;
 import java.util.*;
+import java.util.function.Function;
 import java.util.jar.Manifest;
 import java.util.zip.ZipInputStream;
 import org.apache.commons.io.FileUtils;
@@ -19,14 +20,19 @@ import org.eclipse.jdt.core.compiler.batch.BatchCompiler;
  * master shows nothing else of it but its main class. So each run has a subclass of SparkJobDriver, named after its ID.
  */
 public final class SparkAgent extends JobAgent {
-    private static final String TOOLS = System.getenv("SPARK_CONF_DIR");
+    /** How long a driver may take to finish its batches and end. */
+    private static final long STOP_WITHIN_MS = 15_000;
+    /** How old a driver's last report may be. It writes one every 30 seconds. */
+    private static final long MAX_SILENCE_MS = 120_000;
     /** The heap of the test job's executor, in MiB; Spark refuses much less. */
     private static final int TEST_HEAP_MB = 480;
 
     private final Properties defaults = new Properties();
 
     SparkAgent() throws IOException {
-        defaults.load(SparkAgent.class.getResourceAsStream("/spark-defaults.conf"));
+        try (var input = new FileInputStream(JobValues.TOOLS + "/spark-defaults.conf")) {
+            defaults.load(input);
+        }
     }
 
     public static void main(String[] arguments) throws Exception {
@@ -42,13 +48,18 @@ public final class SparkAgent extends JobAgent {
     }
 
     @Override
-    void checkRun(Run run) throws Exception {
-        run.resolveArguments();
+    void checkRun(JobRun run, JobRun continued) throws Exception {
+        // Only the driver can tell whether a checkpoint fits, once the program has built its query.
         var config = buildConfig(run);
         if (run.kind.equals("sql")) {
-            run.readScript();
+            run.readScript(storage);
         } else if (run.kind.equals("py")) {
-            checkPythonSyntax(run.readScript());
+            checkPythonSyntax(run.entry == null ? "job.py" : new File(run.entry).getName(), run.readScript(storage));
+        }
+        var foreignState = SparkWorkingFolder.findStreamingState(listArchive(run));
+        if (foreignState != null) {
+            throw new Refusal("`" + foreignState + "` in its folder is from a run on another machine, and would replace the job's own: "
+                + "give the job `exclude: [/" + foreignState + "]`");
         }
         long driverMb = JavaUtils.byteStringAsMb(config.getProperty("spark.driver.memory"));
         long executorMb = JavaUtils.byteStringAsMb(config.getProperty("spark.executor.memory"));
@@ -63,64 +74,97 @@ public final class SparkAgent extends JobAgent {
     }
 
     /** Throws with Python's message if the script does not compile. */
-    private static void checkPythonSyntax(String script) throws Exception {
+    private static void checkPythonSyntax(String name, String script) throws Exception {
         var work = Files.createTempDirectory("check");
         try {
-            Files.writeString(work.resolve("job.py"), script);
-            runProcess(new ProcessBuilder("python3", "-m", "py_compile", "job.py").directory(work.toFile()));
+            Files.writeString(work.resolve(name), script);
+            runProcess(new ProcessBuilder("/usr/bin/python3", "-I", "-m", "py_compile", name).directory(work.toFile()));
         } finally {
             FileUtils.deleteQuietly(work.toFile());
         }
     }
 
     @Override
-    void submitRun(Run run) throws Exception {
+    void submitRun(JobRun run) throws Exception {
         var work = Files.createTempDirectory("submit");
         try {
             var name = nameDriverClass(run);
             var source = Files.writeString(work.resolve(name + ".java"), "public class " + name + " extends SparkJobDriver { }");
             var log = new PrintWriter(System.err, true);
             // The compiled superclass comes first: the class path also has its source, in the configuration folder.
-            var classPath = CLASSES + File.pathSeparator + System.getProperty("java.class.path");
+            var classPath = locateClasses() + File.pathSeparator + System.getProperty("java.class.path");
             BatchCompiler.compile(new String[] {"-11", "-proc:none", "-nowarn", "-cp", classPath, "-d", work.toString(), source.toString()}, log, log, null);
-            var script = run.kind.equals("jar") ? "" : run.readScript();
-            var jar = storage.files.makeQualified(locateRunFile(run, "driver.jar"));
-            storage.writeBytes(jar, buildJar(Map.of(name + ".class", Files.readAllBytes(work.resolve(name + ".class")), "script", script.getBytes(UTF_8))));
+            var jar = storage.files.makeQualified(run.locateRunFile("driver.jar"));
+            var description = JSON.createObjectNode().put("job", run.job).put("class", run.kind.equals("jar") ? findMainClass(run) : null).set("run", run.json);
+            storage.writeBytes(jar, buildJar(Map.of(
+                name + ".class", Files.readAllBytes(work.resolve(name + ".class")),
+                "run.json", JSON.writeValueAsBytes(description),
+                // A program can replace `spark.sql.extensions`, but not this.
+                "META-INF/services/org.apache.spark.sql.SparkSessionExtensionsProvider", "SparkQueryRules".getBytes(UTF_8))));
+
+            var variables = buildLaunchVariables(run);
+            var settings = buildConfig(run);
+            variables.forEach((variable, value) -> settings.put("spark.executorEnv." + variable, value));
             var config = work.resolve("job.conf");
             try (var output = Files.newOutputStream(config)) {
-                buildConfig(run).store(output, null);
+                settings.store(output, null);
             }
             var submit = prepareClient("SparkSubmit", "--deploy-mode", "cluster", "--supervise", "--properties-file", config.toString(), "--class", name, jar.toString());
-            submit.command().addAll(run.resolveArguments());
+            submit.environment().putAll(variables);
             runProcess(submit);
         } finally {
             FileUtils.deleteQuietly(work.toFile());
         }
     }
 
-    /** Returns all settings of a run; throws if its jar lacks the main class. */
-    private Properties buildConfig(Run run) throws IOException {
+    /**
+     * Returns the variables with which launch-job.sh prepares the driver and the executors. The master stores them,
+     * and takes only names that begin with SPARK_.
+     */
+    private Map<String, String> buildLaunchVariables(JobRun run) throws IOException {
+        var topLevel = new TreeSet<String>();
+        listArchive(run).forEach(path -> topLevel.add(path.split("/")[0]));
+        return Map.of(
+            "SPARK_JOB_NAME", run.job,
+            "SPARK_JOB_EXPORTS", run.values.buildExports(),
+            "SPARK_JOB_FILES", String.join("/", topLevel),
+            "SPARK_JOB_ENTRY", Objects.toString(run.entry, ""),
+            "SPARK_JOB_JARS", Objects.toString(run.jarPackage, ""),
+            "SPARK_JOB_WHEELS", Objects.toString(run.wheelPackage, ""));
+    }
+
+    /** Returns the paths of the files in a run's folder. */
+    private List<String> listArchive(JobRun run) throws IOException {
+        return run.archive == null ? List.of() : SparkWorkingFolder.listFiles(storage.files.open(run.archive));
+    }
+
+    /** Returns the settings of a run, except those with references: the driver adds them. Throws if its jar lacks the main class. */
+    private Properties buildConfig(JobRun run) throws IOException {
         var config = (Properties) defaults.clone();
         config.put("spark.cores.max", String.valueOf(run.parallelism));
-        config.putIfAbsent("spark.sql.warehouse.dir", STORAGE + "/warehouse");
-        config.putAll(run.resolveConfig());
+        config.putIfAbsent("spark.sql.warehouse.dir", storageUrl + "/warehouse");
+        run.config.forEach((key, value) -> config.compute(key, (same, usual) -> JobValues.hasPlaceholder(value) ? usual : value));
         config.put("spark.app.name", run.job);
-        config.put("spark.sql.streaming.checkpointLocation", storage.files.makeQualified(new Path(locateCheckpoints(run))).toString());
-        config.merge("spark.extraListeners", "SparkJobDriver", (given, added) -> given + "," + added);
-        config.put("spark.sdtd.folder", locateRunFile(run, "state").getParent().toString());
-        config.put("spark.sdtd.kind", run.kind);
+        config.put("spark.sql.streaming.checkpointLocation", storage.files.makeQualified(new Path(SparkCheckpoints.locateState(run))).toString());
+        config.merge("spark.extraListeners", "SparkProgress", SparkAgent::joinLists);
+        // PySpark 3.5 does not load the extensions that a jar lists.
+        config.merge("spark.sql.extensions", "SparkQueryRules", SparkAgent::joinLists);
         if (run.kind.equals("jar")) {
-            config.put("spark.sdtd.class", findMainClass(run));
-            config.merge("spark.jars", storage.files.makeQualified(run.file).toString(), (given, added) -> given + "," + added);
+            findMainClass(run);
+            config.merge("spark.jars", storage.files.makeQualified(run.file).toString(), SparkAgent::joinLists);
         }
-        for (var jar : run.jars) {
-            config.merge("spark.jars", storage.files.makeQualified(jar).toString(), (given, added) -> given + "," + added);
+        if (run.archive != null) {
+            config.merge("spark.archives", storage.files.makeQualified(run.archive) + "#sdtd-job", SparkAgent::joinLists);
         }
         return config;
     }
 
+    private static String joinLists(Object given, Object added) {
+        return given + "," + added;
+    }
+
     /** Returns the main class of a run, by default that of its jar's manifest; throws if the jar lacks it. */
-    private String findMainClass(Run run) throws IOException {
+    private String findMainClass(JobRun run) throws IOException {
         var mainClass = run.mainClass;
         var entries = new HashSet<String>();
         try (var jar = new ZipInputStream(new BufferedInputStream(storage.files.open(run.file)))) {
@@ -141,27 +185,34 @@ public final class SparkAgent extends JobAgent {
     }
 
     @Override
-    Status fetchStatus(Run run) throws IOException {
+    Status fetchStatus(JobRun run) throws IOException {
         var cluster = fetchCluster();
-        var reported = Objects.toString(storage.readText(locateRunFile(run, "state")), "").split("\n", 2);
+        var reported = Objects.toString(storage.readText(run.locateRunFile("state")), "").split("\n", 2);
         var active = findDrivers(cluster.path("activedrivers"), run);
         var ended = findDrivers(cluster.path("completeddrivers"), run);
         // A driver that was superseded ends without an error too.
-        var owner = Objects.toString(storage.readText(locateRunFile(run, "owner")), "");
+        var owner = Objects.toString(storage.readText(run.locateRunFile("owner")), "");
         ended.removeIf(driver -> driver.path("id").asText().compareTo(owner) < 0);
+        var progress = JSON.readTree(String.valueOf(storage.readText(run.locateRunFile("progress"))));
         var status = new Status();
         status.error = summarizeError(reported.length > 1 ? reported[1] : "");
         if (!active.isEmpty()) {
             var worker = findWorker(cluster, active.get(0));
             status.state = Map.of("", "starting", "finished", "running", "failed", "restarting").getOrDefault(reported[0], reported[0]);
             status.detail = "driver on " + worker.path("host").asText();
-            if (worker.isMissingNode() || isWaitingForExecutor(cluster, run)) {
+            if (worker.isMissingNode() || isWaitingForExecutor(cluster, progress.path("application").asText())) {
                 status.state = status.state.replace("running", "restarting");
                 status.detail = "waiting for a worker with a free core and enough memory";
+            } else if (status.state.equals("restarting")) {
+                status.detail = SparkFailures.parse(storage.readText(run.locateRunFile("failures"))).describe() + status.detail;
+            } else if (status.state.equals("running") && !progress.isNull()) {
+                addProgress(progress, status);
+                detectStall(progress, status);
             }
         } else if (reported[0].matches("finished|failed")) {
             status.state = reported[0];
-        } else if (storage.files.exists(locateRunFile(run, "stopped"))) {
+            addProgress(progress, status);
+        } else if (storage.files.exists(run.locateRunFile("stopped"))) {
             status.state = "stopped";
         } else if (!ended.isEmpty()) {
             var state = ended.get(ended.size() - 1).path("state").asText();
@@ -171,26 +222,47 @@ public final class SparkAgent extends JobAgent {
             status.state = "failed";
             status.detail = "the master no longer knows its driver";
         }
-        status.restore_point = storage.files.exists(new Path(locateCheckpoints(run))) ? locateCheckpoints(run) : null;
+        status.restore_point = storage.files.exists(new Path(SparkCheckpoints.locateState(run))) ? SparkCheckpoints.locateState(run) : null;
         return status;
     }
 
-    /** Whether the master has an application with the job's name that has no cores. */
-    private static boolean isWaitingForExecutor(JsonNode cluster, Run run) {
-        return filterItems(cluster.path("activeapps"), "name", run.job).stream().anyMatch(application -> application.path("cores").asInt() == 0);
+    private static void addProgress(JsonNode progress, Status status) {
+        Function<String, Long> figure = name -> progress.hasNonNull(name) ? progress.get(name).asLong() : null;
+        status.records_in = figure.apply("in");
+        status.records_out = figure.apply("out");
+        status.lag = figure.apply("lag");
+    }
+
+    private static void detectStall(JsonNode progress, Status status) {
+        if (System.currentTimeMillis() - progress.path("time").asLong() > MAX_SILENCE_MS) {
+            status.state = "stalled";
+            status.detail = "its " + status.detail + " has not reported for minutes";
+            status.lag = null;
+        } else if (progress.path("stalled").asBoolean()) {
+            status.state = "stalled";
+            status.detail = "a batch has made no progress for more than a minute; " + status.detail;
+        }
+    }
+
+    /** Whether the master has given no cores to the application with this ID. */
+    private static boolean isWaitingForExecutor(JsonNode cluster, String applicationId) {
+        return filterItems(cluster.path("activeapps"), "id", applicationId).stream().anyMatch(application -> application.path("cores").asInt() == 0);
     }
 
     /** Cancels the run: its checkpoint folder is always up to date, and the next run repeats an unfinished batch. */
     @Override
-    void stopRun(Run run) throws Exception {
+    void stopRun(JobRun run) throws Exception {
         cancelRun(run);
     }
 
     /** Marks the run as stopped, which ends a working driver. The master removes one that waits or hangs. */
     @Override
-    void cancelRun(Run run) throws Exception {
-        storage.writeText(locateRunFile(run, "stopped"), "");
-        Thread.sleep(5000);
+    void cancelRun(JobRun run) throws Exception {
+        storage.writeText(run.locateRunFile("stopped"), "");
+        long deadline = System.currentTimeMillis() + STOP_WITHIN_MS;
+        while (System.currentTimeMillis() < deadline && hasRunningDriver(run)) {
+            Thread.sleep(100);
+        }
         for (var driver : findDrivers(fetchCluster().path("activedrivers"), run)) {
             // It fails if the driver has just ended, so only the next status counts.
             prepareClient("Client", "kill", defaults.getProperty("spark.master"), driver.path("id").asText())
@@ -202,39 +274,46 @@ public final class SparkAgent extends JobAgent {
         }
     }
 
+    private boolean hasRunningDriver(JobRun run) {
+        return findDrivers(fetchCluster().path("activedrivers"), run).stream().anyMatch(driver -> driver.path("state").asText().equals("RUNNING"));
+    }
+
     /** Deletes each query's first batch that the run has planned, if it is incomplete: it may not fit another version. */
-    private void discardFailedFirstBatches(Run run) throws IOException {
-        long submitted = storage.files.getFileStatus(locateRunFile(run, "driver.jar")).getModificationTime();
-        for (var query : storage.findFiles(locateCheckpoints(run) + "/*")) {
-            var planned = Arrays.stream(storage.findFiles(query.getPath() + "/offsets/[0-9]*"))
+    private void discardFailedFirstBatches(JobRun run) throws IOException {
+        long submitted = storage.files.getFileStatus(run.locateRunFile("driver.jar")).getModificationTime();
+        // Other file systems, such as S3, need the settings of the program.
+        for (var query : Objects.toString(storage.readText(run.locateRunFile("checkpoints")), "").lines().filter(path -> path.matches("(file|hdfs):.*")).toArray(String[]::new)) {
+            var planned = Arrays.stream(storage.findFiles(query + "/offsets/[0-9]*"))
                 .filter(batch -> batch.getModificationTime() > submitted).map(batch -> batch.getPath()).toArray(Path[]::new);
-            if (planned.length == 1 && !storage.files.exists(new Path(query.getPath(), "commits/" + planned[0].getName()))) {
+            if (planned.length == 1 && !storage.files.exists(new Path(query, "commits/" + planned[0].getName()))) {
                 storage.files.delete(planned[0], false);
             }
         }
     }
 
     @Override
-    String writeSavepoint(Run run) {
-        throw new Refusal("Spark has no savepoints. A streaming query goes on from its checkpoint folder, which is always up to date:\n" + locateCheckpoints(run));
+    String writeSavepoint(JobRun run) {
+        throw new Refusal("Spark has no savepoints. A streaming query goes on from its checkpoint folder, which is always up to date:\n" + SparkCheckpoints.locateState(run));
     }
 
-    /** Returns the end of the output of the run's latest driver, from its worker; else the run's last error. */
+    /** Returns the end of the output of the run's latest driver. A worker deletes that soon, so a driver stores it when it ends. */
     @Override
-    String readLog(Run run) throws IOException {
+    String readLog(JobRun run) throws IOException {
         var cluster = fetchCluster();
-        var drivers = findDrivers(cluster.path("completeddrivers"), run);
-        drivers.addAll(findDrivers(cluster.path("activedrivers"), run));
-        Collections.reverse(drivers);
+        var stored = storage.readText(run.locateRunFile("log"));
+        var drivers = findDrivers(cluster.path("activedrivers"), run);
+        if (stored == null) {
+            drivers.addAll(findDrivers(cluster.path("completeddrivers"), run));
+        }
         for (var driver : drivers) {
             var worker = findWorker(cluster, driver);
             if (worker.path("state").asText().equals("ALIVE")) {
                 var url = worker.path("webuiaddress").asText() + "/log/?logType=stderr&driverId=" + driver.path("id").asText();
                 var log = new String(openRequest("GET", url, 15).getInputStream().readAllBytes(), UTF_8);
-                return log.replaceAll("(?m)^(==== Bytes |Launch Command: |={40}).*\n+", "");
+                return log.replaceAll("(?m)^(==== Bytes .*|Launch Command: (?s:.*?)={40})\n+", "");
             }
         }
-        return "no worker has the log of its driver; its last state was: " + storage.readText(locateRunFile(run, "state"));
+        return stored != null ? stored : "no worker has the log of its driver; its last state was: " + storage.readText(run.locateRunFile("state"));
     }
 
     /** Counts numbers on an executor unless jobs leave no room, and returns the result for people; throws if it fails. */
@@ -255,7 +334,7 @@ public final class SparkAgent extends JobAgent {
 
     /** Returns the leading master's list of workers, drivers and applications; throws if no master leads. */
     private JsonNode fetchCluster() {
-        for (var address : System.getenv("MASTER_PAGES").split(" ")) {
+        for (var address : listServers()) {
             try {
                 var cluster = JSON.readTree(openRequest("GET", "http://" + address + "/json/", 10).getInputStream());
                 if (cluster.path("status").asText().equals("ALIVE")) {
@@ -274,7 +353,7 @@ public final class SparkAgent extends JobAgent {
     }
 
     /** Returns the drivers of a list that belong to a run. */
-    private static List<JsonNode> findDrivers(JsonNode drivers, Run run) {
+    private static List<JsonNode> findDrivers(JsonNode drivers, JobRun run) {
         return filterItems(drivers, "mainclass", nameDriverClass(run));
     }
 
@@ -292,23 +371,13 @@ public final class SparkAgent extends JobAgent {
     }
 
     /** Returns the name of the main class by which the master's lists show the drivers of a run. */
-    private static String nameDriverClass(Run run) {
+    private static String nameDriverClass(JobRun run) {
         return run.job.replace('-', '_') + "_" + run.id;
-    }
-
-    /** Returns the path of a file in the folder of a run. */
-    private static Path locateRunFile(Run run, String name) {
-        return new Path(run.folder + "/runs/" + run.id, name);
-    }
-
-    /** Returns the checkpoint folder of a run: the one that it continues, or a new one. */
-    private static String locateCheckpoints(Run run) {
-        return run.from != null ? run.from : run.folder + "/state/" + run.id;
     }
 
     /** Prepares a process for a client of Spark, without the variables of this host, which a driver would inherit. */
     private static ProcessBuilder prepareClient(String className, String... arguments) {
-        var client = new ProcessBuilder(System.getProperty("java.home") + "/bin/java", "@" + TOOLS + "/jvm.options", "-Xmx128m",
+        var client = new ProcessBuilder(System.getProperty("java.home") + "/bin/java", "@" + JobValues.TOOLS + "/jvm.options", "-Xmx128m",
             "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), "org.apache.spark.deploy." + className);
         client.command().addAll(List.of(arguments));
         client.environment().clear();

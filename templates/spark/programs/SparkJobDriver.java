@@ -1,66 +1,64 @@
 // Written by sdtd; it is overwritten by the next deploy.
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.io.*;
 import java.lang.reflect.InvocationTargetException;
-import java.nio.file.Files;
 import java.nio.file.Paths;
 import java.util.*;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.LockSupport;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkConf;
 import org.apache.spark.deploy.PythonRunner;
-import org.apache.spark.scheduler.*;
+import org.apache.spark.deploy.SparkHadoopUtil;
 import org.apache.spark.sql.SparkSession;
-import org.apache.spark.sql.streaming.StreamingQueryListener.*;
 
 /**
  * The driver of a job, which a worker supervises: runs the user's jar, SQL or Python, and reports its state.
  *
- * The folder of the run has three files. `state` has the state and then the last error. `owner` names the
- * latest driver, and `stopped` exists once sdtd has stopped the run. A driver that is cut off from its master is
- * replaced but goes on running, so each driver ends as soon as it is not the owner, or the run is stopped.
+ * <p>It does so by files in the folder of the run. `state` has the state and then the error, `progress` the figures, `failures`
+ * the present loop of restarts, and `log` the last output. `owner` names the latest driver, and `stopped` exists once sdtd has
+ * stopped the run. A driver that is cut off from its master is replaced but goes on running, so each driver ends as soon as
+ * it is not the owner, or the run is stopped.
  */
-public class SparkJobDriver extends SparkListener {
-    /** How long a job without streaming queries must have completed tasks to count as running. */
-    private static final long BATCH_RUNNING_AFTER_MS = 30_000;
-    private static final String LOST_DRIVER = "its driver was killed, moved to another worker, or ran out of memory";
-    private static final String FOLDER = System.getProperty("spark.sdtd.folder");
-    /** The name of the working folder, `driver-TIME-NUMBER`: a later driver has a greater one. */
-    private static final String DRIVER_ID = Paths.get("").toAbsolutePath().getFileName().toString();
-    private static final String KIND = System.getProperty("spark.sdtd.kind");
+public class SparkJobDriver {
+    private static final long POLL_INTERVAL_MS = 500;
+    private static final long REPORT_INTERVAL_MS = 5_000;
+    private static final long HEARTBEAT_INTERVAL_MS = 30_000;
+    /** How long a stop waits for the batches that have begun. */
+    private static final long DRAIN_WITHIN_MS = 10_000;
+    /** How long a program must have run for its earlier failures to be forgotten. */
+    private static final long STABLE_AFTER_MS = 300_000;
+    /** What the other services of a host need of its disk. */
+    private static final long MIN_FREE_BYTES = 200L << 20;
+    /** The folder that the worker has made, `driver-TIME-NUMBER`: a later driver has a greater name. */
+    private static final File DRIVER_FOLDER = new File(System.getenv("SDTD_DRIVER_FOLDER"));
 
-    /** Whether each streaming query has completed a batch, or has found that there is no input. */
-    private static final Map<UUID, Boolean> queries = new ConcurrentHashMap<>();
-    private static final ByteArrayOutputStream recentOutput = new ByteArrayOutputStream();
-    private static volatile boolean hasExecutor;
-    private static volatile long firstTaskMs = Long.MAX_VALUE;
-    private static JobStorage storage;
+    static JobStorage storage;
+    static SparkCheckpoints checkpoints;
+    private static JobRun run;
+    private static SparkDriverOutput output;
+    private static SparkFailures failures;
+    private static volatile long programStartMs = Long.MAX_VALUE;
+    /** Why sdtd has refused a query or a write. The program may catch that error. */
+    private static volatile String refusal;
 
     public static void main(String[] arguments) throws IOException {
+        var description = JobAgent.JSON.readTree(SparkJobDriver.class.getResourceAsStream("/run.json"));
+        run = new JobRun(description.path("job").asText(), description.path("run"));
         storage = new JobStorage();
-        var earlierState = storage.readText(new Path(FOLDER, "state"));
-        if (earlierState != null && earlierState.matches("(?s)finished|failed.*") || isSuperseded()) {
-            System.exit(0);
-        }
-        storage.writeText(new Path(FOLDER, "owner"), DRIVER_ID);
-        if (earlierState == null) {
-            writeState("starting");
-        } else if (KIND.equals("sql")) {
-            exitWithError(LOST_DRIVER);
-        } else if (!earlierState.startsWith("restarting")) {
-            writeState("restarting\n" + LOST_DRIVER);
-        }
-        // The masters may have changed since the submission.
-        var defaults = new Properties();
-        defaults.load(SparkJobDriver.class.getResourceAsStream("/spark-defaults.conf"));
-        System.setProperty("spark.master", defaults.getProperty("spark.master"));
+        output = new SparkDriverOutput(new File(DRIVER_FOLDER, "stderr"), run.values.listSecretValues());
+        claimRun();
+
         Runtime.getRuntime().addShutdownHook(new Thread(() -> ProcessHandle.current().descendants().forEach(ProcessHandle::destroy)));
-        redirectOutput();
         new Thread(SparkJobDriver::watchRun).start();
+        new Thread(SparkJobDriver::reportProgress).start();
+        pause(failures.delayMs());
         try {
-            runProgram(arguments);
-            if (SparkSession.getDefaultSession().exists(session -> session.streams().active().length > 0)) {
-                throw new IllegalStateException("the program ended while a streaming query was active: end it with awaitTermination()");
+            prepareEnvironment();
+            runProgram(description.path("class").textValue());
+            if (SparkProgress.isStreamUnfinished()) {
+                exitWithError(SparkFailures.describeEndedStream(output.awaitRecentText()));
             }
             exitWithState("finished", 0);
         } catch (Throwable error) {
@@ -68,51 +66,86 @@ public class SparkJobDriver extends SparkListener {
         }
     }
 
-    /** Runs the user's program to its end. */
-    private static void runProgram(String[] arguments) throws Exception {
-        if (KIND.equals("jar")) {
-            var mainClass = Class.forName(System.getProperty("spark.sdtd.class"), true, Thread.currentThread().getContextClassLoader());
-            mainClass.getMethod("main", String[].class).invoke(null, (Object) arguments);
-            return;
+    /** Makes this driver the owner of the run, or ends it if the run is over. */
+    private static void claimRun() throws IOException {
+        var earlierState = storage.readText(run.locateRunFile("state"));
+        var owner = Objects.toString(storage.readText(run.locateRunFile("owner")), "");
+        boolean hasEnded = earlierState != null && earlierState.matches("(?s)finished|failed.*") || storage.files.exists(run.locateRunFile("stopped"));
+        if (hasEnded || DRIVER_FOLDER.getName().compareTo(owner) < 0) {
+            System.exit(0);
         }
-        var script = SparkJobDriver.class.getResourceAsStream("/script").readAllBytes();
-        if (KIND.equals("sql")) {
+        storage.writeText(run.locateRunFile("owner"), DRIVER_FOLDER.getName());
+
+        failures = SparkFailures.parse(storage.readText(run.locateRunFile("failures")));
+        if (earlierState == null) {
+            writeRunFile("state", "starting");
+        } else if (run.kind.equals("sql")) {
+            exitWithError(SparkFailures.LOST_DRIVER);
+        } else {
+            failures.countRestart();
+            writeRunFile("failures", failures.toString());
+            writeRunFile("state", "restarting\n" + failures.firstCause());
+        }
+    }
+
+    /** Sets what the master must not store, and fills the working folder. */
+    private static void prepareEnvironment() throws IOException {
+        run.requireEnvironment();
+        requireFreeSpace();
+        run.config.keySet().stream().filter(key -> JobValues.hasPlaceholder(run.config.get(key)))
+            .forEach(key -> System.setProperty(key, run.values.resolve(run.config.get(key))));
+        var secrets = run.values.listSecretValues().stream().map(Pattern::quote).collect(Collectors.joining("|"));
+        if (!secrets.isEmpty()) {
+            // These hide settings and parts of query plans on Spark's pages and in its event log. Each matches the first.
+            System.setProperty("spark.redaction.regex", "(?i)secret|password|token|access[.]?key|" + secrets);
+            System.setProperty("spark.redaction.string.regex", secrets + "|(?!)secret");
+        }
+
+        // The masters may have changed since the submission.
+        var defaults = new Properties();
+        defaults.load(SparkJobDriver.class.getResourceAsStream("/spark-defaults.conf"));
+        System.setProperty("spark.master", defaults.getProperty("spark.master"));
+
+        // The program gets this instance too, so its relative paths are the job's own.
+        var hadoopConfig = SparkHadoopUtil.get().newConfiguration(new SparkConf());
+        // Backups of HDFS leave the jobs' folders out, but must have their results.
+        var sharedFolder = storage.files.makeQualified(new Path(run.folder, storage.isLocal() ? "work" : "../../work/" + run.job));
+        FileSystem.get(hadoopConfig).setWorkingDirectory(sharedFolder);
+        checkpoints = new SparkCheckpoints(storage, run);
+        SparkWorkingFolder.update(storage, run, Paths.get("").toAbsolutePath(), sharedFolder);
+    }
+
+    /** Runs the user's program to its end. */
+    private static void runProgram(String mainClass) throws Exception {
+        programStartMs = System.currentTimeMillis();
+        var arguments = run.resolveArguments();
+        if (run.kind.equals("jar")) {
+            var program = Class.forName(mainClass, true, Thread.currentThread().getContextClassLoader());
+            program.getMethod("main", String[].class).invoke(null, (Object) arguments.toArray(String[]::new));
+        } else if (run.kind.equals("sql")) {
             var session = SparkSession.builder().getOrCreate();
-            for (var statement : SqlScript.splitStatements(new String(script, UTF_8), SqlScript.ESCAPED_STRING)) {
+            for (var statement : SqlScript.splitStatements(run.readScript(storage), SqlScript.ESCAPED_STRING)) {
                 var result = session.sql(statement);
                 if (result.columns().length > 0) {
                     result.show();
                 }
             }
-            return;
+        } else {
+            SparkProgress.mentionsStream = Pattern.compile("(?m)^[^#\n]*\\.\\s*(read|write)Stream\\b").matcher(run.readScript(storage)).find();
+            arguments.addAll(0, List.of(new File(SparkWorkingFolder.nameProgram(run)).getAbsolutePath(), ""));
+            PythonRunner.main(arguments.toArray(String[]::new));
         }
-        var command = new ArrayList<>(List.of(Files.write(Paths.get("job.py"), script).toString(), ""));
-        command.addAll(List.of(arguments));
-        PythonRunner.main(command.toArray(String[]::new));
-    }
-
-    /** Sends standard output to standard error, so that the job has one log, and keeps its end for Python's errors. */
-    private static void redirectOutput() {
-        System.setOut(new PrintStream(System.err, true) {
-            @Override
-            public synchronized void write(byte[] bytes, int offset, int length) {
-                super.write(bytes, offset, length);
-                recentOutput.write(bytes, offset, length);
-                if (recentOutput.size() > 1 << 17) {
-                    var all = recentOutput.toByteArray();
-                    recentOutput.reset();
-                    recentOutput.write(all, all.length / 2, all.length - all.length / 2);
-                }
-            }
-        });
     }
 
     /** Returns the traceback of a Python program, or else logs and returns the stack trace of the error. */
     private static String describeError(Throwable error) {
+        if (error instanceof Refusal) {
+            System.err.println(error.getMessage());
+            return error.getMessage();
+        }
         if (error.getClass().getSimpleName().equals("SparkUserAppException")) {
-            pauseBriefly();
-            var output = recentOutput.toString(UTF_8);
-            return error.getMessage() + "\n" + output.substring(Math.max(0, output.lastIndexOf("Traceback (most recent")));
+            var text = output.awaitRecentText();
+            return error.getMessage() + "\n" + text.substring(Math.max(0, text.lastIndexOf("Traceback (most recent")));
         }
         var trace = new StringWriter();
         error.printStackTrace(new PrintWriter(trace));
@@ -120,54 +153,93 @@ public class SparkJobDriver extends SparkListener {
         return trace.toString();
     }
 
-    /** Reports the run as running once it is, and ends the driver when it is superseded. It never returns. */
+    /** Ends the driver when it is superseded or its disk is full, and limits its log. It never returns. */
     private static void watchRun() {
-        for (boolean isReported = false; ; pauseBriefly()) {
+        for (; ; pause(POLL_INTERVAL_MS)) {
             try {
-                if (isSuperseded()) {
+                output.rollIfLarge();
+                if (!isOwner()) {
                     System.exit(0);
                 }
-                boolean hasProgress = queries.isEmpty() ? firstTaskMs < System.currentTimeMillis() - BATCH_RUNNING_AFTER_MS : !queries.containsValue(false);
-                if (!isReported && hasExecutor && hasProgress) {
-                    refuseUnnamedQueries();
-                    writeState("running");
-                    isReported = true;
+                if (storage.files.exists(run.locateRunFile("stopped"))) {
+                    SparkProgress.awaitBatches(DRAIN_WITHIN_MS);
+                    storage.writeText(run.locateRunFile("log"), output.recentText());
+                    System.exit(0);
                 }
+                if (programStartMs != Long.MAX_VALUE) {
+                    requireFreeSpace();
+                }
+            } catch (Refusal diskIsFull) {
+                exitWithError(diskIsFull.getMessage());
             } catch (IOException unreachable) {
                 System.err.println("the storage does not answer: " + unreachable);
             }
         }
     }
 
-    /** Ends the driver if a query has no name: Spark gives it a random checkpoint folder, and another after a restart. */
-    private static void refuseUnnamedQueries() throws IOException {
-        var folders = storage.findFiles(System.getProperty("spark.sql.streaming.checkpointLocation") + "/????????-????-????-????-????????????");
-        for (var folder : folders) {
-            var metadata = String.valueOf(storage.readText(new Path(folder.getPath(), "metadata")));
-            if (queries.keySet().stream().anyMatch(id -> metadata.contains(id.toString()))) {
-                exitWithError("a streaming query has no name, so a restart would lose its checkpoint: add .queryName(\"...\")");
+    /** Reports the run as running once it is, and its figures whenever they change. It never returns. */
+    private static void reportProgress() {
+        boolean isRunning = false;
+        long measuredMs = 0, writtenMs = 0;
+        for (String written = ""; ; pause(POLL_INTERVAL_MS)) {
+            long now = System.currentTimeMillis(), uptimeMs = now - programStartMs;
+            boolean hasComeUp = !isRunning && uptimeMs > failures.probationMs() && SparkProgress.isRunning(uptimeMs);
+            try {
+                if (hasComeUp || now - measuredMs > REPORT_INTERVAL_MS) {
+                    measuredMs = now;
+                    var progress = SparkProgress.measure();
+                    if (!progress.toString().equals(written) || now - writtenMs > HEARTBEAT_INTERVAL_MS) {
+                        writeRunFile("progress", progress.deepCopy().put("time", now).toString());
+                        written = progress.toString();
+                        writtenMs = now;
+                    }
+                }
+                if (hasComeUp) {
+                    writeRunFile("state", "running");
+                    isRunning = true;
+                }
+                if (isRunning && uptimeMs > STABLE_AFTER_MS && failures.forget()) {
+                    writeRunFile("failures", failures.toString());
+                }
+            } catch (IOException unreachable) {
+                // watchRun logs it.
             }
         }
     }
 
-    /** Whether the run was stopped, or a later driver has taken it over. */
-    private static boolean isSuperseded() throws IOException {
-        return storage.files.exists(new Path(FOLDER, "stopped")) || DRIVER_ID.compareTo(Objects.toString(storage.readText(new Path(FOLDER, "owner")), "")) < 0;
+    private static void requireFreeSpace() {
+        var folder = new File("").getAbsoluteFile();
+        if (folder.getUsableSpace() < MIN_FREE_BYTES) {
+            throw new Refusal("the disk of " + folder + " has less than " + (MIN_FREE_BYTES >> 20) + " MiB left, so the job must not write more: free some space");
+        }
     }
 
-    /** Replaces the state of the run, unless this driver is superseded. */
-    private static synchronized void writeState(String state) throws IOException {
-        if (!isSuperseded()) {
-            storage.writeText(new Path(FOLDER, "state"), state);
+    /** The folder of a run is deleted some versions later, and its owner with it. */
+    private static boolean isOwner() throws IOException {
+        return DRIVER_FOLDER.getName().equals(storage.readText(run.locateRunFile("owner")));
+    }
+
+    /** Replaces a file of the run, unless this driver is superseded. */
+    private static synchronized void writeRunFile(String name, String text) throws IOException {
+        if (isOwner() && !storage.files.exists(run.locateRunFile("stopped"))) {
+            storage.writeText(run.locateRunFile(name), text);
         }
+    }
+
+    /** Returns the error with which the program is told that sdtd refuses what it is about to do. */
+    static RuntimeException refuse(String reason) {
+        refusal = reason;
+        return new IllegalStateException(reason);
     }
 
     /** Ends the driver so that it starts again; a SQL file fails instead, since it would repeat its earlier statements. */
-    private static void exitWithError(String error) {
-        if (KIND.equals("sql")) {
-            exitWithState("failed\n" + error, 0);
+    static synchronized void exitWithError(String error) {
+        var cause = output.mask(refusal == null ? SparkFailures.addHint(error) : error + "\n" + refusal);
+        if (run.kind.equals("sql")) {
+            exitWithState("failed\n" + cause, 0);
         }
-        exitWithState("restarting\n" + error, 1);
+        failures.add(cause);
+        exitWithState("restarting\n" + failures.firstCause(), 1);
     }
 
     /** Writes the last state and ends the process. The worker starts it again unless the exit code is 0. */
@@ -175,7 +247,10 @@ public class SparkJobDriver extends SparkListener {
         try {
             // This throws if a signal is ending the process: then the program did not end by itself.
             Runtime.getRuntime().addShutdownHook(new Thread());
-            writeState(state);
+            writeRunFile("log", output.awaitRecentText());
+            writeRunFile("progress", SparkProgress.countRecords().put("time", System.currentTimeMillis()).toString());
+            writeRunFile("failures", failures.toString());
+            writeRunFile("state", state);
         } catch (IOException unreachable) {
             System.err.println("the storage does not answer: " + unreachable);
         } finally {
@@ -183,34 +258,10 @@ public class SparkJobDriver extends SparkListener {
         }
     }
 
-    /** Waits for two seconds. */
-    private static void pauseBriefly() {
-        java.util.concurrent.locks.LockSupport.parkNanos(2_000_000_000L);
-    }
-
-    @Override
-    public void onExecutorAdded(SparkListenerExecutorAdded event) {
-        hasExecutor = true;
-    }
-
-    @Override
-    public void onTaskEnd(SparkListenerTaskEnd event) {
-        if (event.taskInfo().successful()) {
-            firstTaskMs = Math.min(firstTaskMs, System.currentTimeMillis());
-        }
-    }
-
-    @Override
-    public void onOtherEvent(SparkListenerEvent event) {
-        if (event instanceof QueryStartedEvent) {
-            queries.put(((QueryStartedEvent) event).id(), false);
-        } else if (event instanceof QueryProgressEvent) {
-            queries.put(((QueryProgressEvent) event).progress().id(), true);
-        } else if (event instanceof QueryIdleEvent) {
-            queries.put(((QueryIdleEvent) event).id(), true);
-        } else if (event instanceof QueryTerminatedEvent && ((QueryTerminatedEvent) event).exception().isDefined()) {
-            // The program may be waiting for another query, and would never notice.
-            new Thread(() -> exitWithError(((QueryTerminatedEvent) event).exception().get())).start();
+    static void pause(long milliseconds) {
+        long deadline = System.nanoTime() + milliseconds * 1_000_000;
+        while (System.nanoTime() < deadline) {
+            LockSupport.parkNanos(deadline - System.nanoTime());
         }
     }
 }

@@ -52,11 +52,10 @@ pub fn a_job_loses_no_record_through_faults(lab: &mut Lab) {
         "v1",
     );
     cluster.reject_edit("copy.py", ["argv[1]", "argv[7]"], "IndexError", "v1");
-    // This version plans a batch with offsets that the previous one can't use.
     cluster.reject_edit(
         "copy.py",
         ["subscribe=\"numbers", "subscribe=\"copies"],
-        "failOnDataLoss",
+        "it has a position in the topic `numbers`",
         "v1",
     );
 
@@ -109,6 +108,64 @@ pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
     });
     cluster.run("plan --check").assert_success();
     report_duplicates(&cluster);
+}
+
+/// It reads a file of its folder by Spark, and its function notes where it runs.
+const PROJECT_PY: &str = r#"import os, socket
+from pyspark.sql import SparkSession, functions as F
+from lib.marks import mark
+spark = SparkSession.builder.getOrCreate()
+version = spark.read.text("data/version.txt").first().value
+driver = socket.gethostname()
+kafka = {"kafka.bootstrap.servers": os.environ["KAFKA"]}
+spark.range(3).write.mode("overwrite").csv("/tmp/output")
+numbers = spark.readStream.load(format="kafka", subscribe="numbers", startingOffsets="earliest", **kafka)
+copies = numbers.select(F.udf(lambda number: mark(number, version, driver))("value").alias("value")).writeStream
+copies.trigger(processingTime="3 seconds").start(format="kafka", topic="copies", checkpointLocation="checkpoint", **kafka).awaitTermination()
+"#;
+
+const MARKS_PY: &str = r#"import os, socket
+import pandas
+def mark(number, version, driver):
+    assert socket.gethostname() != driver and os.environ["KEY"].endswith("of-the-job")
+    return pandas.Series([number.decode(), version]).str.cat(sep=",")
+"#;
+
+/// Each worker has room for one process, so the executor is on another host than the driver. This
+/// takes Spark 3.5, since the local tests and the weather example take Spark 4.
+pub fn a_project_with_pandas_runs_on_several_hosts(lab: &mut Lab) {
+    let cli = Cli::new();
+    cli.write("project/main.py", PROJECT_PY);
+    cli.write("project/lib/marks.py", MARKS_PY);
+    cli.write("project/data/version.txt", "v1");
+    cli.write("project/requirements.txt", "pandas\n");
+    cli.run(&["lock-requirements", "project/requirements.txt"])
+        .assert_success();
+    let services = format!(
+        "{SMALL_BASE}  spark: {{ version: 3.5.10, masters: [pi4], workers: [pi4, pi5], history_servers: 0, python: true, heap: 768M, \
+         config: {{ spark.eventLog.enabled: true, spark.eventLog.compress: false }} }}\n"
+    );
+    let job = "from: project, file: main.py, python: requirements.lock, env: { KAFKA: '${kafka.bootstrap}' }, \
+               secrets: { KEY: the-key-of-the-job }, config: { spark.hadoop.example: '${KEY}' }";
+    let cluster = JobCluster::deploy(lab, cli, &services, job);
+
+    cluster.edit("project/data/version.txt", "v1", "v2");
+    cluster.survive("a data file is edited", "v2", || {
+        cluster.run("deploy").assert_success()
+    });
+    let local_output = ["\"/tmp/output", "\"file:///tmp/output"];
+    cluster.reject_edit("project/main.py", local_output, "its own disk", "v2");
+    report_duplicates(&cluster);
+
+    // The event log has the job's settings, and ZooKeeper has what the master knows.
+    let search = |text: &str| {
+        lab.on(
+            "pi3",
+            &format!("grep -rla {text} /var/lib/hdfs /var/lib/zookeeper || true"),
+        )
+    };
+    assert_ne!(search("'spark.hadoop.example[^,]*redacted'"), "");
+    assert_eq!(search("the-key-of-the-job"), "");
 }
 
 /// Deploys Spark with these keys, and the Python job.

@@ -37,7 +37,7 @@ services:
   influxdb: { servers: [pi1], password: points-password }
   telegraf: { database: seen, topics: { points: { numbers: [n] } }, kafka_password: telegraf-password }
   grafana: { servers: [pi1], PACKAGE }
-  airflow: { apis: [pi1], schedulers: [pi1], dags: ./dags }
+  airflow: { apis: [pi1], schedulers: [pi1], dags: ./dags, python: requirements.lock }
   haproxy: { on: [pi1] }
   keepalived: { on: [pi1], address: 10.77.0.100/24, interface: host0 }
   dashboard: { on: [pi3] }
@@ -49,6 +49,7 @@ apps:
 const DAG: &str = r#"
 from datetime import datetime, timedelta
 
+import roman
 from airflow.providers.postgres.hooks.postgres import PostgresHook
 from airflow.sdk import dag, task
 
@@ -107,8 +108,9 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     let cli = Cli::new();
     grafana::write_archive(&cli);
     let files = "mkdir site dags; echo hello >site/index.html
+        echo roman >dags/requirements.txt; sdtd lock-requirements dags/requirements.txt
         umask 077; echo 'passwords: { telegraf: telegraf-password }' >lab.secrets.yaml";
-    run_with_timeout(&mut cli.shell(files), 10).assert_success();
+    run_with_timeout(&mut cli.shell(files), 120).assert_success();
     cli.write("dags/question.py", DAG);
     cli.write_inventory(&inventory(3, &STORES.replace("PACKAGE", grafana::SETTING)));
     run(&cli, "deploy --patience 3");

@@ -11,10 +11,11 @@ use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition, secret_
 use sdtd_model::id::{
     ClusterName, ConnectorName, HostName, JobName, LoginName, RoleName, ServiceName,
 };
+use sdtd_model::job_secret_setting;
 use sdtd_model::{ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, OutsideAddress};
 
 use super::firewall::Firewall;
-use super::process::ProcessOptions;
+use super::process::{LibraryPackage, ProcessOptions};
 use super::security::ClusterSecurity;
 
 /// What should be: the cluster that a checked inventory describes.
@@ -104,7 +105,7 @@ pub struct Host {
 }
 
 impl Cluster {
-    /// Sets the secrets of services and apps that are the password of a login, from the passwords
+    /// Sets the secrets of services, apps and jobs that are the password of a login, from the passwords
     /// by login.
     pub fn hand_out_passwords(
         &mut self,
@@ -128,6 +129,17 @@ impl Cluster {
                 {
                     let setting = secret_setting_name(variable);
                     service.settings.insert(setting, password.as_str().into());
+                }
+            }
+        }
+
+        for (name, job) in &self.jobs {
+            for (variable, login) in &job.logins {
+                if let (Some(engine), Some(password)) =
+                    (self.services.get_mut(&job.engine), passwords.get(login))
+                {
+                    let setting = job_secret_setting(name, variable);
+                    engine.settings.insert(setting, password.as_str().into());
                 }
             }
         }
@@ -224,12 +236,15 @@ pub struct Service {
     /// in `needs`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stand_ins: BTreeMap<ServiceName, ServiceName>,
-    /// The references that its templates and its connectors use, such as `db.url`.
+    /// The references that its templates, its connectors and its jobs use, such as `db.url`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub references: BTreeSet<String>,
     /// The secret settings of its connectors, by the name that stands for each in `${sdtd:NAME}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub connector_secrets: BTreeMap<String, String>,
+    /// The libraries of its jobs and of its `requirements` setting, by the names of their packages.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub libraries: BTreeMap<ServiceName, LibraryPackage>,
     /// The number of instances of each role, or their hosts.
     pub roles: IndexMap<RoleName, RolePlacement>,
     /// How many instances of a role a host may have, for roles that allow several.

@@ -1,9 +1,12 @@
 //! What an inventory adds to the processes of a service: JVM options, variables and files.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+
+use sdtd_model::digest::sha256_hex;
+use sdtd_model::id::ServiceName;
 
 /// The JVM options, environment variables and files that the inventory adds to a service's
 /// processes.
@@ -48,6 +51,63 @@ pub enum ExtraFile {
         /// The SHA-256 of its bytes.
         sha256: String,
     },
+}
+
+impl ExtraFile {
+    /// Returns its path on the operator's machine; `None` if it is no file there.
+    #[must_use]
+    pub fn local_path(&self) -> Option<&Path> {
+        match self {
+            Self::Opaque {
+                from: FileSource::Path(path),
+                ..
+            } => Some(path),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the folders of this machine in which these files include Python wheels.
+pub fn wheel_folders<'a>(files: impl Iterator<Item = &'a ExtraFile>) -> BTreeSet<PathBuf> {
+    files
+        .filter_map(ExtraFile::local_path)
+        .filter(|path| path.extension().is_some_and(|ending| ending == "whl"))
+        .filter_map(|path| path.parent().map(Path::to_owned))
+        .collect()
+}
+
+/// Libraries that the inventory adds to a service, for the programs that it runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LibraryPackage {
+    /// Jars and lock files, by their paths in the package.
+    Jars(BTreeMap<String, FileSource>),
+    /// Python requirements.
+    Wheels {
+        /// The text of their lock file.
+        lock: String,
+        /// The folders of this machine with wheels that no index has.
+        local_folders: BTreeSet<PathBuf>,
+    },
+}
+
+impl LibraryPackage {
+    /// Returns the name of a service's package of this kind. `content` identifies what is in it.
+    pub(crate) fn name(&self, service: &ServiceName, content: &str) -> Option<ServiceName> {
+        let kind = match self {
+            Self::Jars(_) => "jars",
+            Self::Wheels { .. } => "wheels",
+        };
+        let name = format!("{service}-{kind}-{}", &sha256_hex(content)[..12]);
+        name.parse().ok()
+    }
+
+    /// Whether a name in a host's package store is that of a library package of this service.
+    #[must_use]
+    pub fn is_of_service(tree: &str, service: &ServiceName) -> bool {
+        let rest = tree.strip_prefix(service.as_str()).unwrap_or_default();
+        rest.starts_with("-jars-") || rest.starts_with("-wheels-")
+    }
 }
 
 /// Where the content of an extra file comes from: a text in the inventory, or a path on the

@@ -8,7 +8,6 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use jiff::tz::TimeZone;
 
@@ -17,30 +16,29 @@ use sdtd_catalog::app_definition::{
     AppDefinition, AppRoute, AppRunMode, CERTIFICATE_SETTING, secret_setting_name,
 };
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::id::{LoginName, ServiceName};
+use sdtd_model::id::ServiceName;
 
 use super::app_route::{has_only, read_route, read_url_path};
-use super::folder_setting::exclusions;
-use super::process_options::check_variable_name;
+use super::folder_setting::read_exclusions;
+use super::program_variables::{
+    ProgramVariables, entries_mut, escape_variables, scalar_text, variable_names,
+};
 use super::reader::{InventoryReader, describe_value};
-use super::references::{ReferenceUse, read_references};
+use super::references::ReferenceUse;
+use super::requirements::read_lock_file;
 use super::schedule::parse_schedule;
 use super::setting_values::read_texts;
-use super::users::read_logins;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::model::cluster::Cluster;
-use crate::model::process::{ExtraFile, FileSource};
-use crate::schema::keys::{APP, AppKey, RUNS, SECRET_FILE, SECRET_LOGIN, TOP};
-use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue, parse_yaml};
+use crate::schema::keys::{APP, AppKey, RUNS};
+use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
 /// The most characters of an app's name. Its user has 32 at most, with `app-` and the cluster's
 /// prefix.
 const LONGEST_NAME: usize = 28;
 /// The most seconds that an instance may take to stop.
 const LONGEST_STOP: u64 = 3600;
-/// The fewest characters of a secret. A shorter one could not be masked in output.
-const SHORTEST_SECRET: usize = 8;
 /// The variables that the launcher gives each app.
 const LAUNCHER_VARIABLES: [&str; 6] =
     ["APP_DATA", "APP_HOST", "APP_NAME", "BIND", "PORT", "TMPDIR"];
@@ -51,8 +49,6 @@ pub(crate) struct InventoryApps {
     definitions: BTreeMap<ServiceName, AppDefinition>,
     /// The secret values that the inventory gives, by app and setting.
     secrets: BTreeMap<ServiceName, BTreeMap<String, String>>,
-    /// The canonical paths of the files that secrets were read from.
-    secret_files: Vec<PathBuf>,
     /// The entry under `services:` of each app.
     service_entries: Vec<MapEntry>,
 }
@@ -96,20 +92,18 @@ impl InventoryApps {
             app.references.iter().map(|reference| ReferenceUse {
                 service: name.clone(),
                 reference: reference.clone(),
-                connector: None,
+                user: None,
             })
         })
     }
 
     /// Stores the apps' definitions and secrets in a cluster.
-    pub(crate) fn store_in_cluster(self, cluster: &mut Cluster) {
+    pub(crate) fn store_in_cluster(self, reader: &InventoryReader<'_>, cluster: &mut Cluster) {
         // A secret's file may lie in an app's folder, and a static site would publish it.
-        if !self.secret_files.is_empty() {
+        if !reader.secret_sources.is_empty() {
             for app in cluster.services.values_mut().filter(|app| app.is_app()) {
-                let secrets = app
-                    .process
-                    .files
-                    .extract_if(.., |_, file| self.is_secret_file(file));
+                let files = &mut app.process.files;
+                let secrets = files.extract_if(.., |_, file| reader.is_secret_source(file));
                 let names = secrets.map(|(name, _)| name.replacen("code/", "", 1));
                 app.left_out_files.extend(names);
             }
@@ -124,18 +118,6 @@ impl InventoryApps {
             }
         }
         cluster.apps = self.definitions;
-    }
-
-    fn is_secret_file(&self, file: &ExtraFile) -> bool {
-        let ExtraFile::Opaque {
-            from: FileSource::Path(path),
-            ..
-        } = file
-        else {
-            return false;
-        };
-        path.canonicalize()
-            .is_ok_and(|path| self.secret_files.contains(&path))
     }
 
     /// Whether an app reaches itself by following `needs`.
@@ -180,7 +162,7 @@ pub(crate) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> In
                 ..AppDefinition::default()
             },
             secrets: BTreeMap::new(),
-            secret_files: &mut apps.secret_files,
+            variables: ProgramVariables::default(),
         };
         if let Some(service_entry) = app_reader.read_app() {
             apps.service_entries.push(service_entry);
@@ -195,71 +177,6 @@ pub(crate) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> In
         reader.add_finding(finding.with_help("remove a name under `needs`: one must start first"));
     }
     apps
-}
-
-/// Replaces the values of the apps' secrets in an inventory's text by stars, so that positions stay
-/// valid. Their keys can have any name, so nothing else would keep them out of the lines that
-/// findings show.
-pub(crate) fn star_out_app_secrets(text: &str) -> String {
-    let Ok((root, yaml_findings)) = parse_yaml(text) else {
-        return star_out_possible_secrets(text);
-    };
-    // With YAML errors the tree can lack values, such as that of a duplicate key.
-    let mut starred = match yaml_findings.is_empty() {
-        true => text.to_owned(),
-        false => star_out_possible_secrets(text),
-    };
-
-    for app in root
-        .find_path(&["apps"])
-        .into_iter()
-        .flat_map(YamlNode::entries)
-    {
-        let secrets = app.node.find_path(&["secrets"]);
-        for secret in secrets.into_iter().flat_map(YamlNode::entries) {
-            let range = secret.node.span.start..secret.node.span.end;
-            if let (Some(_), Some(written)) = (scalar_text(&secret.node), text.get(range.clone())) {
-                let lines = written.split('\n').map(|line| "*".repeat(line.len()));
-                starred.replace_range(range, &lines.collect::<Vec<_>>().join("\n"));
-            }
-        }
-    }
-    starred
-}
-
-/// Stars out all values from each line with the word `secrets` to the next top-level key. It is for
-/// invalid YAML, whose indentation and brackets don't tell where the secrets end.
-fn star_out_possible_secrets(text: &str) -> String {
-    let mut starred = String::with_capacity(text.len());
-    let mut may_be_secret = false;
-    for line in text.split_inclusive('\n') {
-        let key = leading_key(line);
-        if key.is_some_and(|key| TOP.iter().any(|top| top.name == key)) {
-            may_be_secret = false;
-        }
-        may_be_secret |= line.contains("secrets") && !line.trim_start().starts_with('#');
-        if !may_be_secret {
-            starred.push_str(line);
-            continue;
-        }
-
-        let rest = &line[key.map_or(0, |key| key.len() + 1)..];
-        let start = line.len() - rest.trim_start().len();
-        let length = rest.trim().len();
-        starred.push_str(&line[..start]);
-        starred.push_str(&"*".repeat(length));
-        starred.push_str(&line[start + length..]);
-    }
-    starred
-}
-
-/// Returns the plain key with which a line of YAML begins, with its indentation; `None` if there is
-/// none.
-fn leading_key(line: &str) -> Option<&str> {
-    let (key, rest) = line.split_once(':')?;
-    let mut name = key.trim_start().chars();
-    let is_plain = name.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
-    (is_plain && rest.chars().next().is_none_or(char::is_whitespace)).then_some(key)
 }
 
 fn read_app_name(
@@ -291,7 +208,7 @@ struct AppReader<'r, 'a> {
     entry: &'r MapEntry,
     app: AppDefinition,
     secrets: BTreeMap<String, String>,
-    secret_files: &'r mut Vec<PathBuf>,
+    variables: ProgramVariables,
 }
 
 impl AppReader<'_, '_> {
@@ -303,6 +220,7 @@ impl AppReader<'_, '_> {
         for (key, option) in self.reader.known_fields(&entry.node, &what, APP) {
             self.read_option(key, option);
         }
+        self.store_variables();
 
         let Some(from) = entry.node.entry("from") else {
             self.report_missing_key("from", "name the folder with its files: `from: ./api`");
@@ -338,6 +256,23 @@ impl AppReader<'_, '_> {
         Some(map_entry(&entry.key, entry.key_span, entries))
     }
 
+    /// Moves the variables into the definition. The app needs each service that it refers to.
+    fn store_variables(&mut self) {
+        let variables = std::mem::take(&mut self.variables);
+        for reference in &variables.references {
+            let service = self.reader.context.catalog.reference_spec(reference);
+            let needs = &mut self.app.needs;
+            needs.extend(service.map(|(service, _)| service.to_string()));
+        }
+        for (name, value) in variables.secret_values {
+            self.secrets.insert(secret_setting_name(&name), value);
+        }
+        self.app.env = variables.env;
+        self.app.secrets = variables.secrets;
+        self.app.logins = variables.logins;
+        self.app.references = variables.references;
+    }
+
     /// Returns `None` if it gave up on the value, which it has reported.
     fn read_option(&mut self, key: AppKey, option: &MapEntry) -> Option<()> {
         let name = option.key.as_str();
@@ -347,19 +282,29 @@ impl AppReader<'_, '_> {
                 // An invalid command is reported only once, and not as a missing one too.
                 self.app.command = Some(String::new());
                 self.reader.read_nonempty_text(node, "`run`")?;
-                self.app.command = Some(self.read_text_with_references(option)?);
+                let command = self.variables.read_text(self.reader, self.root, option)?;
+                self.app.command = Some(command);
             }
             AppKey::Static => _ = self.reader.read_boolean(node, "`static`")?,
-            AppKey::Exclude => self.read_exclusions(node)?,
+            AppKey::Exclude => {
+                let patterns = read_exclusions(self.reader, node)?;
+                let app = self.entry.key.clone();
+                self.reader.excluded_files.insert(app, patterns);
+            }
             AppKey::Fallback => self.app.fallback = Some(self.read_fallback(node)?),
             AppKey::Timezone => self.app.timezone = Some(self.read_timezone(node)?),
-            AppKey::Python => self.app.requirements = Some(self.read_lock_file(node)?),
+            AppKey::Python => {
+                let from = self.entry.node.find_path(&["from"])?;
+                self.app.requirements = Some(read_lock_file(self.reader, node, Some(from))?);
+            }
             AppKey::Runs => self.app.runs = self.read_run_mode(node)?,
             AppKey::Schedule => self.app.schedule = Some(self.read_schedule(node)?),
             AppKey::Port => self.app.port = Some(self.reader.read_port(node, name)?),
             AppKey::Health => self.app.health = Some(read_url_path(self.reader, option)?),
             AppKey::Route => self.app.route = Some(self.read_route(node)?),
-            AppKey::Env | AppKey::Secrets => self.read_variables(option),
+            AppKey::Env | AppKey::Secrets => {
+                self.variables.read_map(self.reader, self.root, option)
+            }
             AppKey::Needs => self.read_needs(node)?,
             AppKey::Memory => self.app.memory_mb = self.reader.read_size_mb(node, name)?,
             AppKey::ReadyWithin => {
@@ -433,13 +378,6 @@ impl AppReader<'_, '_> {
         self.reader.add_finding(finding.with_help(help));
     }
 
-    /// Reports an invalid value, and always returns `None`.
-    fn refuse_value<T>(&mut self, node: &YamlNode, cause: String, help: &str) -> Option<T> {
-        let finding = Finding::error(ErrorCode::InvalidValue, node.span, cause);
-        self.reader.add_finding(finding.with_help(help));
-        None
-    }
-
     fn read_run_mode(&mut self, node: &YamlNode) -> Option<AppRunMode> {
         match self.reader.read_text(node, "`runs`")? {
             "all" => Some(AppRunMode::All),
@@ -448,7 +386,7 @@ impl AppReader<'_, '_> {
             _ => {
                 let cause = format!("`runs` cannot be {}", describe_value(node));
                 let help = format!("write one of {}", quote_list(RUNS.iter().copied()));
-                self.refuse_value(node, cause, &help)
+                self.reader.refuse_value(node, cause, &help)
             }
         }
     }
@@ -460,7 +398,7 @@ impl AppReader<'_, '_> {
         };
         let cause = format!("{} is not a schedule: {reason}", describe_value(node));
         let help = "write minute, hour, day, month and weekday: `\"30 2 * * MON-FRI\"` is at 02:30 on weekdays, `\"*/10 * * * *\"` every ten minutes; or `\"@daily\"`";
-        self.refuse_value(node, cause, help)
+        self.reader.refuse_value(node, cause, help)
     }
 
     fn read_timezone(&mut self, node: &YamlNode) -> Option<String> {
@@ -478,28 +416,17 @@ impl AppReader<'_, '_> {
         let help = did_you_mean(name, known.iter().map(String::as_str))
             .unwrap_or_else(|| "write a name such as `Europe/Paris`".to_owned());
         let cause = format!("there is no time zone {}", describe_value(node));
-        self.refuse_value(node, cause, &help)
+        self.reader.refuse_value(node, cause, &help)
     }
 
     fn read_route(&mut self, node: &YamlNode) -> Option<AppRoute> {
         let (route, certificate) = read_route(self.reader, node)?;
         if let Some(certificate) = certificate {
-            self.secret_files.extend(certificate.files);
+            self.reader.secret_sources.extend(certificate.files);
             self.secrets
                 .insert(CERTIFICATE_SETTING.to_owned(), certificate.pem);
         }
         Some(route)
-    }
-
-    fn read_exclusions(&mut self, node: &YamlNode) -> Option<()> {
-        let patterns = read_texts(self.reader, node, "`exclude`")?;
-        if let Err(error) = exclusions(&patterns) {
-            let help = "write patterns as in a .gitignore: `exclude: [tests, \"*.log\"]`";
-            return self.refuse_value(node, error.to_string(), help);
-        }
-        let app = self.entry.key.clone();
-        self.reader.excluded_files.insert(app, patterns);
-        Some(())
     }
 
     fn read_fallback(&mut self, node: &YamlNode) -> Option<String> {
@@ -511,7 +438,7 @@ impl AppReader<'_, '_> {
             return Some(name.to_owned());
         }
         let cause = format!("the site has no file {}", describe_value(node));
-        self.refuse_value(
+        self.reader.refuse_value(
             node,
             cause,
             "name a file inside `from`: `fallback: index.html`",
@@ -545,142 +472,14 @@ impl AppReader<'_, '_> {
         let finding = Finding::error(ErrorCode::UnknownReference, span, cause);
         self.reader.add_finding(finding.with_help(help));
     }
-
-    /// Returns the text of the lock file that `python` names inside `from`.
-    fn read_lock_file(&mut self, node: &YamlNode) -> Option<String> {
-        let name = self.reader.read_nonempty_text(node, "`python`")?;
-        let from = self.entry.node.find_path(&["from"])?;
-        // An invalid `from` is reported with the service.
-        let folder = scalar_text(from)?.trim_end_matches('/');
-        let on_this_machine = self.reader.read_path(from, "the folder")?;
-        let problem = match std::fs::read_to_string(on_this_machine.join(name)) {
-            Ok(text) if text.contains("--hash=") => return Some(text),
-            Ok(_) => "is not a lock file for pip".to_owned(),
-            Err(error) => format!("can't be read: {error}"),
-        };
-
-        let sources = [name, "requirements.txt", "uv.lock", "pyproject.toml"].into_iter();
-        let mut sources = sources.filter(|file| *file != "requirements.lock");
-        let source = sources.find(|file| on_this_machine.join(file).is_file());
-        let source = source.unwrap_or("requirements.txt");
-        let help = format!(
-            "run `sdtd lock-requirements {folder}/{source}`, and write `python: requirements.lock`"
-        );
-        self.refuse_value(node, format!("`{folder}/{name}` {problem}"), &help)
-    }
-
-    fn read_variables(&mut self, option: &MapEntry) {
-        let what = quote_for_message(&option.key);
-        for entry in self.reader.map_entries(&option.node, &what) {
-            if !check_variable_name(self.reader, entry) {
-                continue;
-            }
-            if option.key == "secrets" {
-                self.read_secret(entry);
-            } else if let Some(value) = self.read_text_with_references(entry) {
-                self.app.env.insert(entry.key.clone(), value);
-            }
-        }
-    }
-
-    /// A secret without a value is generated later. One with an empty text is left out.
-    fn read_secret(&mut self, entry: &MapEntry) -> Option<()> {
-        let (name, what) = (&entry.key, quote_for_message(&entry.key));
-        let value = match &entry.node.value {
-            YamlValue::Null => {
-                self.app.secrets.insert(name.clone());
-                return Some(());
-            }
-            YamlValue::Map(_) if entry.node.entry("login").is_some() => {
-                let login = self.read_secret_login(&entry.node, &what)?;
-                self.app.logins.insert(name.clone(), login);
-                self.app.secrets.insert(name.clone());
-                return Some(());
-            }
-            YamlValue::Map(_) => self.read_secret_file(&entry.node, &what)?,
-            _ => match self.reader.read_long_text(&entry.node, &what)? {
-                "" => return Some(()),
-                text => text.to_owned(),
-            },
-        };
-
-        if value.chars().count() < SHORTEST_SECRET {
-            let cause = format!("{what} needs at least {SHORTEST_SECRET} characters");
-            let help = "use a longer one, or move it to `env` if it is no secret";
-            let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
-            self.reader.add_finding(finding.with_help(help));
-            return None;
-        }
-
-        self.app.secrets.insert(name.clone());
-        self.secrets.insert(secret_setting_name(name), value);
-        Some(())
-    }
-
-    /// Reads `{ login: NAME }`. Its password is known only once a deploy has generated it.
-    fn read_secret_login(&mut self, node: &YamlNode, what: &str) -> Option<LoginName> {
-        self.reader.known_entries(node, what, SECRET_LOGIN);
-        let node = node.find_path(&["login"])?;
-        let name = self.reader.read_nonempty_text(node, "`login`")?;
-
-        // Errors under `users:` are reported when the cluster is read.
-        let logins = read_logins(
-            &mut InventoryReader::new(self.reader.context, Vec::new()),
-            self.root,
-        );
-        if let Some(login) = logins.into_keys().find(|login| login.as_str() == name) {
-            return Some(login);
-        }
-        let cause = format!(
-            "there is no login {} under `users`",
-            quote_for_message(name)
-        );
-        self.refuse_value(node, cause, "add it there, with what it may read and write")
-    }
-
-    /// Reads `{ file: PATH }`, and notes the path, so that the file is not sent to hosts as code.
-    fn read_secret_file(&mut self, node: &YamlNode, what: &str) -> Option<String> {
-        self.reader.known_entries(node, what, SECRET_FILE);
-        let help = "write `{ file: PATH }`; a relative path begins at the inventory's folder";
-        let Some(file) = node.find_path(&["file"]) else {
-            return self.refuse_value(node, format!("{what} has no `file`"), help);
-        };
-
-        let path = self.reader.read_path(file, "`file`")?;
-        self.secret_files.extend(path.canonicalize());
-        match std::fs::read_to_string(path) {
-            Ok(text) => Some(text.trim_end_matches(['\r', '\n']).to_owned()),
-            Err(error) => {
-                let cause = format!("{} can't be read: {error}", describe_value(file));
-                self.refuse_value(file, cause, help)
-            }
-        }
-    }
-
-    /// Reads a text, and notes its `${service.name}` references. The app needs each service that it
-    /// refers to.
-    fn read_text_with_references(&mut self, entry: &MapEntry) -> Option<String> {
-        let what = quote_for_message(&entry.key);
-        let text = self.reader.read_long_text(&entry.node, &what)?;
-        for reference in read_references(self.reader, self.root, &entry.node) {
-            let service = self.reader.context.catalog.reference_spec(&reference);
-            self.app
-                .needs
-                .extend(service.map(|(service, _)| service.to_string()));
-            self.app.references.insert(reference);
-        }
-        Some(text.to_owned())
-    }
 }
 
 /// Escapes the variables in the apps' `run` and `env` that are set on the hosts, such as `${PORT}`,
 /// so that those of this machine don't replace them.
 pub(crate) fn escape_host_variables(apps: &mut YamlNode) {
     for app in entries_mut(apps) {
-        let own = ["env", "secrets"].map(|key| app.node.find_path(&[key]));
-        let own = own.into_iter().flatten().flat_map(YamlNode::entries);
         let launchers = LAUNCHER_VARIABLES.map(str::to_owned);
-        let mut in_command = Vec::from_iter(own.map(|variable| variable.key.clone()));
+        let mut in_command = variable_names(&app.node);
         in_command.extend(launchers.clone());
 
         for option in entries_mut(&mut app.node) {
@@ -694,33 +493,6 @@ pub(crate) fn escape_host_variables(apps: &mut YamlNode) {
                 _ => {}
             }
         }
-    }
-}
-
-fn escape_variables(node: &mut YamlNode, names: &[String]) {
-    let YamlValue::Scalar(scalar) = &mut node.value else {
-        return;
-    };
-    for name in names {
-        for start in [format!("${{{name}}}"), format!("${{{name}:-")] {
-            let unescaped = scalar.text.split("$$");
-            let parts = unescaped.map(|part| part.replace(&start, &format!("${start}")));
-            scalar.text = Vec::from_iter(parts).join("$$");
-        }
-    }
-}
-
-fn entries_mut(node: &mut YamlNode) -> &mut [MapEntry] {
-    match &mut node.value {
-        YamlValue::Map(entries) => entries,
-        _ => &mut [],
-    }
-}
-
-fn scalar_text(node: &YamlNode) -> Option<&str> {
-    match &node.value {
-        YamlValue::Scalar(scalar) => Some(&scalar.text),
-        _ => None,
     }
 }
 

@@ -258,7 +258,7 @@ impl InventoryConnectors {
                 self.references.push(ReferenceUse {
                     service: engine.service.clone(),
                     reference: reference.clone(),
-                    connector: Some((name.to_string(), span)),
+                    user: Some((format!("connector `{name}`"), span)),
                 });
             }
 

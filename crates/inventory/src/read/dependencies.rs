@@ -161,16 +161,16 @@ impl MissingService<'_> {
         let mut spans = Vec::new();
         let mut alternatives = Vec::new();
         for user in self.users {
-            let connector = references.iter().find_map(|one| {
+            let program = references.iter().find_map(|one| {
                 let (owner, _) = catalog.reference_spec(&one.reference)?;
                 let is_cause = one.service == *user && owner == need;
-                one.connector.as_ref().filter(|_| is_cause)
+                one.user.as_ref().filter(|_| is_cause)
             });
             let entry = entries.iter().find(|entry| entry.key == user.as_str());
-            spans.extend(connector.map(|(_, span)| *span));
+            spans.extend(program.map(|(_, span)| *span));
             spans.extend(entry.map(|entry| entry.key_span));
-            names.push(match connector {
-                Some((name, _)) => format!("connector `{name}`"),
+            names.push(match program {
+                Some((name, _)) => name.clone(),
                 None => format!("`{user}`"),
             });
 

@@ -1,7 +1,7 @@
 //! Reads a setting of the type `folder`: hashes the files of a local folder, which the service's
 //! hosts then get.
 //!
-//! 1. Hidden files and what Python generates are left out, unless an app's `exclude:` says
+//! 1. Hidden files and what Python generates are left out, unless `exclude:` says
 //!    otherwise. Files with secrets are always left out.
 //! 2. Links are followed, since their targets may lie outside.
 //! 3. Below `node_modules` all is sent as it is. Node finds a tool's modules from the target of its
@@ -23,13 +23,21 @@ use sdtd_model::id::ClusterName;
 
 use super::process_options::read_bytes;
 use super::reader::{InventoryReader, describe_value};
+use super::setting_values::read_texts;
 use crate::diagnostics::finding::Finding;
 use crate::model::cluster::Service;
 use crate::model::process::{ExtraFile, FileSource};
-use crate::yaml::tree::MapEntry;
+use crate::yaml::tree::{MapEntry, YamlNode};
 
 /// The largest number of files in a folder. Each command reads all of them.
 const MOST_FILES: usize = 20_000;
+
+/// The files below a local folder, by their paths in it.
+pub(super) struct LocalFolder {
+    pub(super) files: BTreeMap<String, ExtraFile>,
+    /// The files and folders that hosts don't get.
+    pub(super) left_out: Vec<String>,
+}
 
 /// Adds the files of a local folder to the service as `<setting>/<path>`, and lists their paths in
 /// the setting.
@@ -38,9 +46,33 @@ pub(crate) fn read_folder_setting(
     entry: &MapEntry,
     service: &mut Service,
 ) {
-    let Some(folder) = reader.read_path(&entry.node, "the folder") else {
-        return;
-    };
+    let patterns = reader.excluded_files.get(service.name.as_str()).cloned();
+    let patterns = (service.version == APP_VERSION).then(|| patterns.unwrap_or_default());
+    if let Some(folder) = read_folder(reader, &entry.node, patterns.as_deref()) {
+        add_folder_to_service(&entry.key, folder, service);
+    }
+}
+
+pub(super) fn add_folder_to_service(setting: &str, folder: LocalFolder, service: &mut Service) {
+    let names: Vec<String> = folder.files.keys().cloned().collect();
+    service.settings.insert(setting.to_owned(), names.into());
+    for (name, file) in folder.files {
+        service
+            .process
+            .files
+            .insert(format!("{setting}/{name}"), file);
+    }
+    service.left_out_files.extend(folder.left_out);
+}
+
+/// Hashes the files of the folder that a node names. `patterns` are those under `exclude:`; `None`
+/// where the inventory has no such key.
+pub(super) fn read_folder(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    patterns: Option<&[String]>,
+) -> Option<LocalFolder> {
+    let folder = reader.read_path(node, "the folder")?;
 
     let inventory_folder = reader.context.folder.canonicalize();
     if let (Ok(inventory_folder), Ok(folder)) = (inventory_folder, folder.canonicalize())
@@ -48,18 +80,14 @@ pub(crate) fn read_folder_setting(
     {
         let cause = format!(
             "the folder {} contains the inventory, which hosts must not get",
-            describe_value(&entry.node)
+            describe_value(node)
         );
-        let finding = Finding::error(ErrorCode::InvalidValue, entry.node.span, cause);
-        reader.add_finding(finding.with_help("move the files into a folder of their own"));
-        return;
+        return reader.refuse_value(node, cause, "move the files into a folder of their own");
     }
 
-    let patterns = reader.excluded_files.get(service.name.as_str());
     let mut walk = FolderWalk {
-        // The app's reader has reported invalid patterns, and has not kept them.
-        exclusions: exclusions(patterns.map_or(&[], Vec::as_slice))
-            .unwrap_or_else(|_| Gitignore::empty()),
+        // `read_exclusions` has reported invalid patterns, and has not kept them.
+        exclusions: exclusions(patterns.unwrap_or_default()).unwrap_or_else(|_| Gitignore::empty()),
         secrets_file: reader.secrets_file.as_deref(),
         files: BTreeMap::new(),
         left_out: Vec::new(),
@@ -68,25 +96,47 @@ pub(crate) fn read_folder_setting(
         Err(fault) => fault,
         Ok(()) if walk.files.is_empty() => FolderFault::Empty,
         Ok(()) => {
-            let names: Vec<String> = walk.files.keys().cloned().collect();
-            service.settings.insert(entry.key.clone(), names.into());
-            for (name, file) in walk.files {
-                let name = format!("{}/{name}", entry.key);
-                service.process.files.insert(name, file);
-            }
-            service.left_out_files.extend(walk.left_out);
-            return;
+            return Some(LocalFolder {
+                files: walk.files,
+                left_out: walk.left_out,
+            });
         }
     };
 
-    let (problem, help) = fault.describe(service.version == APP_VERSION);
-    let cause = format!("the folder {} {problem}", describe_value(&entry.node));
-    let finding = Finding::error(ErrorCode::LocalFileFailed, entry.node.span, cause);
+    let (problem, help) = fault.describe(patterns.is_some());
+    let cause = format!("the folder {} {problem}", describe_value(node));
+    let finding = Finding::error(ErrorCode::LocalFileFailed, node.span, cause);
     reader.add_finding(finding.with_help(help));
+    None
+}
+
+/// Reads the patterns under `exclude:`.
+pub(super) fn read_exclusions(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+) -> Option<Vec<String>> {
+    let patterns = read_texts(reader, node, "`exclude`")?;
+    if let Err(error) = exclusions(&patterns) {
+        let help = "write patterns as in a .gitignore: `exclude: [tests, \"*.log\"]`";
+        return reader.refuse_value(node, error.to_string(), help);
+    }
+    Some(patterns)
+}
+
+/// Returns one SHA-256, in hexadecimal, over the names, contents and modes of these files.
+///
+/// # Errors
+/// When a file can't be read.
+pub fn hash_files(files: &BTreeMap<String, PathBuf>) -> io::Result<String> {
+    let mut hash = Sha256::new();
+    for (name, path) in files {
+        hash.update(format!("{} {name}\n", hash_file(path)?));
+    }
+    Ok(to_hex(&hash.finalize()))
 }
 
 /// Compiles the usual patterns of files that are left out, followed by the user's own.
-pub(super) fn exclusions(own: &[String]) -> Result<Gitignore, ignore::Error> {
+fn exclusions(own: &[String]) -> Result<Gitignore, ignore::Error> {
     let mut builder = GitignoreBuilder::new("");
     let usual = [
         ".*",
@@ -144,7 +194,7 @@ impl FolderFault {
     }
 
     /// Returns what is wrong with the folder, and the help for it.
-    fn describe(self, is_app: bool) -> (String, String) {
+    fn describe(self, can_exclude: bool) -> (String, String) {
         let (problem, name) = match self {
             Self::Unreadable(error) => {
                 let help = "a relative path begins at the inventory's folder";
@@ -162,7 +212,7 @@ impl FolderFault {
         };
         let help = if name == "node_modules" {
             "install only what runs on the hosts: `npm ci --omit=dev`".to_owned()
-        } else if is_app {
+        } else if can_exclude {
             format!(
                 "remove it, or leave it out: `exclude: [{:?}]`",
                 format!("/{name}")

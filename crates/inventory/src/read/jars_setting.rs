@@ -1,18 +1,19 @@
 //! Reads a setting of the type `jars`: a folder in which a lock file stands for the jars that it
 //! lists.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_packages::{JarLockFile, JarRoots};
 
-use super::folder_setting::read_folder_setting;
+use super::folder_setting::{add_folder_to_service, read_folder};
 use super::reader::InventoryReader;
 use crate::diagnostics::finding::Finding;
 use crate::model::cluster::Service;
 use crate::model::process::{ExtraFile, FileSource};
-use crate::yaml::tree::MapEntry;
+use crate::yaml::tree::{MapEntry, YamlNode};
 
 /// Adds the files of a folder to the service, with the folder `NAME` for each `NAME.lock` at its
 /// top. Reports lock files that are missing, malformed, or behind their `NAME.roots`.
@@ -21,31 +22,38 @@ pub(super) fn read_jars_setting(
     entry: &MapEntry,
     service: &mut Service,
 ) {
-    read_folder_setting(reader, entry, service);
+    let Some(mut folder) = read_folder(reader, &entry.node, None) else {
+        return;
+    };
+    let locks = extract_locks(reader, &entry.node, &mut folder.files);
+    add_folder_to_service(&entry.key, folder, service);
+    for (name, jars) in locks {
+        let name = format!("{}/{name}", entry.key);
+        service.process.files.insert(name, jars);
+    }
+}
 
-    let prefix = format!("{}/", entry.key);
-    let files = &mut service.process.files;
-    let lists = Vec::from_iter(files.extract_if(.., |name, _| {
-        let name = name.strip_prefix(&prefix).unwrap_or_default();
+/// Takes the lock files and roots files out of the top of a folder, and returns the jars of each
+/// `NAME.lock` by `NAME`. Faults are reported at `node`.
+pub(super) fn extract_locks(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    files: &mut BTreeMap<String, ExtraFile>,
+) -> BTreeMap<String, ExtraFile> {
+    let lists = files.extract_if(.., |name, _| {
         !name.contains('/') && (name.ends_with(".lock") || name.ends_with(".roots"))
-    }));
+    });
 
+    let mut locks = BTreeMap::new();
     for (name, file) in lists {
-        let ExtraFile::Opaque {
-            from: FileSource::Path(path),
-            ..
-        } = file
-        else {
+        let Some(path) = file.local_path() else {
             continue;
         };
         let result = match name.strip_suffix(".lock") {
-            Some(folder) => read_lock(&path).map(|lock| {
-                let text = lock.canonical_text();
-                let sha256 = sha256_hex(&text);
-                let from = FileSource::LockedJars(text);
-                files.insert(folder.to_owned(), ExtraFile::Opaque { from, sha256 });
+            Some(stem) => read_lock(path).map(|lock| {
+                locks.insert(stem.to_owned(), locked_jars(&lock));
             }),
-            None => check_roots(&path),
+            None => check_roots(path),
         };
 
         if let Err(problem) = result {
@@ -54,9 +62,19 @@ pub(super) fn read_jars_setting(
                 "with a `group:artifact:version` on each line of {0}, run `sdtd lock-requirements {0}`",
                 path.with_extension("roots").display()
             );
-            let finding = Finding::error(ErrorCode::LocalFileFailed, entry.node.span, cause);
+            let finding = Finding::error(ErrorCode::LocalFileFailed, node.span, cause);
             reader.add_finding(finding.with_help(help));
         }
+    }
+    locks
+}
+
+/// Returns the folder with the jars of a lock file, as a file that hosts get.
+pub(super) fn locked_jars(lock: &JarLockFile) -> ExtraFile {
+    let text = lock.canonical_text();
+    ExtraFile::Opaque {
+        sha256: sha256_hex(&text),
+        from: FileSource::LockedJars(text),
     }
 }
 

@@ -13,6 +13,7 @@ use sdtd_model::units::{has_unit, parse_mebibytes, parse_seconds};
 
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{quote_for_message, quote_list, suggest_key};
+use crate::model::process::ExtraFile;
 use crate::schema::keys::{InventoryKey, TableKey};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 use crate::yaml::variables::InventoryVariables;
@@ -36,6 +37,8 @@ pub(crate) struct InventoryReader<'a> {
     pub(crate) secrets_file: Option<PathBuf>,
     /// The patterns under `exclude:`, by the name of their app.
     pub(crate) excluded_files: BTreeMap<String, Vec<String>>,
+    /// The canonical paths of the files that the secrets of apps and jobs were read from.
+    pub(crate) secret_sources: Vec<PathBuf>,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -45,12 +48,31 @@ impl<'a> InventoryReader<'a> {
             context,
             secrets_file: None,
             excluded_files: BTreeMap::new(),
+            secret_sources: Vec::new(),
             findings,
         }
     }
 
     pub(crate) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
+    }
+
+    /// Reports an invalid value, and always returns `None`.
+    pub(crate) fn refuse_value<T>(
+        &mut self,
+        node: &YamlNode,
+        cause: String,
+        help: &str,
+    ) -> Option<T> {
+        let finding = Finding::error(ErrorCode::InvalidValue, node.span, cause);
+        self.add_finding(finding.with_help(help));
+        None
+    }
+
+    /// Whether a secret was read from this file. Hosts must not get such a file as code.
+    pub(crate) fn is_secret_source(&self, file: &ExtraFile) -> bool {
+        let path = file.local_path().and_then(|path| path.canonicalize().ok());
+        path.is_some_and(|path| self.secret_sources.contains(&path))
     }
 
     /// Returns the entries of a map whose keys are `known`, and reports all others.

@@ -1,4 +1,4 @@
-//! Finds references such as `${db.url}` in the values of apps and connectors.
+//! Finds references such as `${db.url}` in the values of apps, connectors and jobs.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,9 @@ use crate::yaml::tree::{SourceSpan, YamlNode, YamlValue};
 pub(crate) struct ReferenceUse {
     pub(super) service: ServiceName,
     pub(super) reference: String,
-    /// The name and the place of the connector that has it, if any does.
-    pub(super) connector: Option<(String, SourceSpan)>,
+    /// The connector or job that has it, such as ``job `copy` ``, with its place; `None` if the
+    /// service itself does.
+    pub(super) user: Option<(String, SourceSpan)>,
 }
 
 /// Returns the references in a text of the inventory, and reports those that do not exist.
@@ -35,20 +36,36 @@ pub(super) fn read_references(
         if is_escaped_reference(node, reference) {
             continue;
         }
-        let known = known_references(reader.context.catalog, root);
-        if known.contains(reference) {
+        if check_reference(reader, root, reference, node.span, "") {
             found.push(reference.to_owned());
-            continue;
         }
-
-        let cause = format!("there is no reference {}", quote_for_message(reference));
-        let help = did_you_mean(reference, known.iter().map(String::as_str)).unwrap_or_else(|| {
-            format!("there are {}", quote_list(known.iter().map(String::as_str)))
-        });
-        let finding = Finding::error(ErrorCode::UnknownReference, node.span, cause);
-        reader.add_finding(finding.with_help(help));
     }
     found
+}
+
+/// Returns whether a reference exists, and reports it otherwise. `place` ends the cause, for a
+/// reference that is not at `span` itself.
+pub(super) fn check_reference(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    reference: &str,
+    span: SourceSpan,
+    place: &str,
+) -> bool {
+    let known = known_references(reader.context.catalog, root);
+    if known.contains(reference) {
+        return true;
+    }
+
+    let cause = format!(
+        "there is no reference {}{place}",
+        quote_for_message(reference)
+    );
+    let help = did_you_mean(reference, known.iter().map(String::as_str))
+        .unwrap_or_else(|| format!("there are {}", quote_list(known.iter().map(String::as_str))));
+    let finding = Finding::error(ErrorCode::UnknownReference, span, cause);
+    reader.add_finding(finding.with_help(help));
+    false
 }
 
 /// Lists all references of the catalog, also for the entries that this inventory has.

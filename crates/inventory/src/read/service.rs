@@ -19,6 +19,7 @@ use super::folder_setting::read_folder_setting;
 use super::jars_setting::read_jars_setting;
 use super::process_options::{ProcessOptionReader, extra_file_names};
 use super::reader::{InventoryReader, describe_value};
+use super::requirements::read_requirements_setting;
 use super::role_placement::{self, PlacementLimits};
 use super::setting_values::{read_setting, take_entry_secrets};
 use crate::diagnostics::finding::Finding;
@@ -59,6 +60,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
         stand_ins: BTreeMap::new(),
         references: BTreeSet::new(),
         connector_secrets: BTreeMap::new(),
+        libraries: BTreeMap::new(),
     }
 }
 
@@ -204,6 +206,9 @@ pub(super) fn read_service(
         match setting.map(|setting| setting.kind) {
             Some(SettingKind::Folder) => read_folder_setting(reader, entry, &mut service),
             Some(SettingKind::Jars) => read_jars_setting(reader, entry, &mut service),
+            Some(SettingKind::Requirements) => {
+                _ = read_requirements_setting(reader, entry, entries, folder, &mut service);
+            }
             _ => {}
         }
     }

@@ -354,7 +354,7 @@ fn setting_schema(setting: &SettingSpec) -> Json {
         SettingKind::Integer => or_variable(json!({ "type": "integer" })),
         SettingKind::Boolean => or_variable(json!({ "type": "boolean" })),
         SettingKind::Secret => definition_reference("text"),
-        SettingKind::File | SettingKind::Folder | SettingKind::Jars => {
+        SettingKind::File | SettingKind::Folder | SettingKind::Jars | SettingKind::Requirements => {
             json!({ "type": "string", "minLength": 1 })
         }
         SettingKind::List => json!({ "type": "array", "items": definition_reference("text") }),

@@ -440,7 +440,32 @@ key_table! {
     File => inventory_key(
         "file",
         InventoryKeyType::Path,
-        "The program: a `.sql`, `.jar` or `.py` file, relative to the inventory. Required.",
+        "The program: a `.sql`, `.jar` or `.py` file, inside `from` or else relative to the inventory. Required.",
+    ),
+    From => inventory_key(
+        "from",
+        InventoryKeyType::Path,
+        "The folder with its modules and other files, which are copied into its working directory.",
+    ),
+    Exclude => inventory_key(
+        "exclude",
+        InventoryKeyType::Texts,
+        "Files and folders of `from` that hosts don't get, as patterns of a `.gitignore`. Hidden ones are excluded anyway.",
+    ),
+    Python => inventory_key(
+        "python",
+        InventoryKeyType::Text,
+        "The lock file of its Python requirements, inside `from` or else relative to the inventory; `sdtd lock-requirements` writes one.",
+    ),
+    Env => inventory_key(
+        "env",
+        InventoryKeyType::Variables,
+        "Its environment variables, which can use references to services. `args`, `config` and SQL files can use them as `${NAME}`.",
+    ),
+    Secrets => inventory_key(
+        "secrets",
+        InventoryKeyType::SecretVariables,
+        "Its secret environment variables, written like those of an app.",
     ),
     Engine => inventory_key(
         "engine",
@@ -459,8 +484,8 @@ key_table! {
     ),
     Jars => inventory_key(
         "jars",
-        InventoryKeyType::Path,
-        "A folder with further jars that it needs, such as a connector and its database driver.",
+        InventoryKeyType::TextOrTexts,
+        "The further jars that it needs: a library that sdtd has for a database, a lock file of `sdtd lock-requirements`, a jar, or a folder with jars and lock files. Paths are relative to the inventory.",
     ),
     Parallelism => inventory_key(
         "parallelism",

@@ -232,6 +232,7 @@ fn describe_setting_type(setting: &SettingSpec) -> String {
         SettingKind::List => "a list of texts",
         SettingKind::Map => "entries by name",
         SettingKind::File => "a local file",
+        SettingKind::Requirements => "a text",
         SettingKind::Folder | SettingKind::Jars => "a local folder",
     };
     text.to_owned()

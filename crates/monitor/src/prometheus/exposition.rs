@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use indexmap::IndexMap;
 
 use sdtd_plan_model::connector_model::{ConnectorState, ObservedConnector};
+use sdtd_plan_model::job_model::JobReport;
 
 use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
@@ -80,6 +81,9 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
     for connector in snapshot.connectors() {
         add_connector_metrics(&mut families, &connector);
     }
+    for job in snapshot.jobs() {
+        add_job_metrics(&mut families, job);
+    }
 
     if let Some(broker) = snapshot.brokers.first() {
         let prefix = format!("{}_", broker.instance.service).replace('-', "_");
@@ -146,6 +150,23 @@ fn add_connector_metrics(families: &mut MetricFamilies, connector: &ObservedConn
     ];
     for (name, help, value) in samples {
         writer.add_sample(name, help, value);
+    }
+}
+
+fn add_job_metrics(families: &mut MetricFamilies, job: &JobReport) {
+    let flow = job.status.flow;
+    let mut writer = families.writer_for("sdtd_job_", &[("job_name", &job.name)]);
+    #[rustfmt::skip]
+    let samples = [
+        ("down", "Whether it has stalled or failed, or keeps starting", Some(u64::from(job.is_faulty()))),
+        ("records_in_total", "The records that it has read since its last start", flow.records_in),
+        ("records_out_total", "The records that it has written since its last start", flow.records_out),
+        ("lag", "The messages in its topics that it has not read yet", flow.lag),
+    ];
+    for (name, help, value) in samples {
+        if let Some(value) = value {
+            writer.add_sample(name, help, value as f64);
+        }
     }
 }
 

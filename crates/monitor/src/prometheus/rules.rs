@@ -87,6 +87,8 @@ fn format_promql_condition(
         }
         AlertKind::ConnectorDown => ("sdtd_connector_down == 1".to_owned(), "connector"),
         AlertKind::ConnectorRejects => ("sdtd_connector_rejecting == 1".to_owned(), "connector"),
+        // Prometheus has a label `job` of its own.
+        AlertKind::JobDown => ("sdtd_job_down == 1".to_owned(), "job_name"),
         AlertKind::MetricAboveLimit => (
             "sdtd_instance_metric > sdtd_instance_metric_limit".to_owned(),
             "member",

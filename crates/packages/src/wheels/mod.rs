@@ -87,6 +87,20 @@ fn requirements_for_platform(lock: &str, platform: &HostPlatform) -> Result<Stri
     Ok(kept)
 }
 
+/// Returns the lines of a lock file without comments, and without the requirements of these names.
+#[must_use]
+pub fn without_requirements(lock: &str, names: &[String]) -> String {
+    let is_name_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let mut lines = logical_lines(lock);
+    lines.retain(|line| {
+        let name = line.split(|c| !is_name_part(c)).next().unwrap_or_default();
+        !names
+            .iter()
+            .any(|skipped| skipped.eq_ignore_ascii_case(name))
+    });
+    lines.join("\n") + "\n"
+}
+
 /// Splits a file of requirements as pip does: continued lines are joined, comments are dropped.
 fn logical_lines(text: &str) -> Vec<String> {
     let mut lines = Vec::new();

@@ -15,6 +15,7 @@ use crate::records::previous_state::PreviousHostState;
 
 use super::data_lists::DataFolderLists;
 use super::host_preparation::{RecordTexts, sdtd_file_step};
+use super::jobs::is_kept_for_jobs;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
@@ -122,7 +123,8 @@ pub(crate) fn push_unused_package_removal(
             let state = previous.get(name);
             let is_used = installed.contains(&path)
                 || state.is_some_and(|state| state.needs_package(&path))
-                || is_named_in_files(stage, name, &path);
+                || is_named_in_files(stage, name, &path)
+                || is_kept_for_jobs(stage.input, tree);
             if !is_used {
                 debug!(host = %name, package = %tree, "nothing uses a package any more");
                 steps.steps.push(Step::remove(path));

@@ -111,7 +111,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         let link = packages::package_link(context.catalog, service, &paths);
         request.paths.extend(link);
         let wanted = &context.cluster.services[service];
-        if packages::uses_wheels(context.catalog, wanted) {
+        if packages::uses_wheels(context.catalog, wanted) || !wanted.libraries.is_empty() {
             request.markers.extend(python_interpreter_paths());
         }
         ask_for_apt_packages(&mut request, context.catalog, wanted);

@@ -8,6 +8,7 @@
 
 use tracing::debug;
 
+use sdtd_inventory::LibraryPackage;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
@@ -20,6 +21,7 @@ use sdtd_plan_model::{Plan, Wave};
 use crate::input::plan_basis::plan_basis;
 use crate::input::{PlanError, PlanInput};
 use crate::transitions::finalization::recorded_versions;
+use crate::transitions::secret_settings::job_secrets_digest;
 use crate::view::cluster_view::cluster_view;
 
 /// Returns the wave that stops jobs before all other changes, if any has to stop.
@@ -74,7 +76,7 @@ pub(crate) fn job_start_waves(input: PlanInput<'_>) -> Vec<Wave> {
 
     let mut changes = Vec::new();
     for (name, job) in &input.cluster.jobs {
-        let Some(text) = describe_start(input, name, job) else {
+        let Some(text) = describe_start(input, name, &with_secrets_digest(input, name, job)) else {
             debug!(job = %name, "a job is as the inventory has it, and is left alone");
             continue;
         };
@@ -85,6 +87,47 @@ pub(crate) fn job_start_waves(input: PlanInput<'_>) -> Vec<Wave> {
         });
     }
     waves_of_changes("jobs", changes)
+}
+
+/// Returns a job with the digest of its secrets, so that a new value makes a new version.
+fn with_secrets_digest(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -> DesiredJob {
+    let mut job = job.clone();
+    job.definition.secrets_digest =
+        job_secrets_digest(input.cluster, input.catalog, name, |secret| {
+            secret.effective_value(input.cluster, input.facts, input.seed)
+        });
+    job
+}
+
+/// Whether a package in a host's store must stay, because a deployed job may need it.
+///
+/// Only a plan that changes jobs removes their libraries. Otherwise the acceptance of a version
+/// would leave the removal of its fallback's libraries to the next plan, which must be empty.
+pub(crate) fn is_kept_for_jobs(input: PlanInput<'_>, tree: &str) -> bool {
+    let mut services = input.cluster.services.keys();
+    let Some(engine) = services.find(|name| {
+        LibraryPackage::is_of_service(tree, name) && input.catalog.job_agent_hook(name).is_some()
+    }) else {
+        return false;
+    };
+    let Some(Ok(jobs)) = input.jobs.get(engine) else {
+        return true;
+    };
+
+    let wanted = input.cluster.jobs.iter();
+    let wanted: Vec<_> = wanted.filter(|(_, job)| job.engine == *engine).collect();
+    let starts_none = !wanted.is_empty() && job_start_waves(input).is_empty();
+
+    let records = wanted.iter().filter_map(|(name, _)| jobs.get(*name));
+    let runs = records.flat_map(|job| match &job.record.phase {
+        RolloutPhase::Trial { fallback } => [Some(&job.record.run), fallback.as_deref()],
+        _ => [Some(&job.record.run), None],
+    });
+    let mut packages = runs
+        .flatten()
+        .flat_map(|run| [&run.definition.jar_package, &run.definition.wheel_package])
+        .flatten();
+    starts_none || packages.any(|package| tree.starts_with(package.as_str()))
 }
 
 /// Says what the start of a job does; `None` if it needs none.
@@ -133,20 +176,7 @@ fn describe_needed_change(
 ) -> Option<String> {
     let present = &observed.record.run.definition;
     let state = observed.status.state;
-    let comparisons = [
-        (
-            "file",
-            present.sha256 != wanted.sha256 || present.kind != wanted.kind,
-        ),
-        ("class", present.class != wanted.class),
-        ("args", present.args != wanted.args),
-        ("parallelism", present.parallelism != wanted.parallelism),
-        ("config", present.config != wanted.config),
-    ];
-    let changed: Vec<&str> = comparisons
-        .into_iter()
-        .filter_map(|(key, differs)| differs.then_some(key))
-        .collect();
+    let changed = present.changed_keys(wanted);
 
     Some(match observed.record.phase {
         RolloutPhase::Rejected => format!("submit job {name} again"),
@@ -186,8 +216,12 @@ fn job_change(
     input: PlanInput<'_>,
     engine: &ServiceName,
     job: &JobName,
-    action: JobAction,
+    mut action: JobAction,
 ) -> JobChange {
+    if let JobAction::Deploy(wanted, _) = &mut action {
+        **wanted = with_secrets_digest(input, job, wanted);
+    }
+
     let text = match &action {
         JobAction::Stop => format!("stop job {job} and keep its state"),
         JobAction::Savepoint => format!("write a savepoint of job {job}"),
@@ -260,6 +294,7 @@ mod tests {
             definition,
             from: None,
             ignores_extra_state: false,
+            discards: None,
         };
         let job = state.map(|state| ObservedJob {
             record: JobRecord {

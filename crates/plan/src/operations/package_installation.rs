@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use tracing::debug;
 
 use sdtd_facts::HostFacts;
-use sdtd_inventory::Host;
+use sdtd_inventory::{Host, Service};
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::describe_version;
-use sdtd_model::text_for_people::join_first;
 use sdtd_plan_model::Step;
 
 use crate::desired::compare::StepCollector;
@@ -16,7 +15,7 @@ use crate::hosts::paths::HostPaths;
 use crate::input::PlanError;
 use crate::packages;
 use crate::packages::MissingPackage;
-use crate::packages::extra_files::OpaqueFiles;
+use crate::packages::extra_files::AddedPackage;
 
 use super::host_preparation::with_temporary_hook;
 use super::stage_context::StageContext;
@@ -44,7 +43,7 @@ pub(crate) fn push_package_installation(
             };
             let mut steps = StepCollector::default();
             push_package(stage, host, facts, service, &mut steps)?;
-            push_extra_files(stage, host, service, &mut steps);
+            push_added_packages(stage, host, facts, wanted, &mut steps);
             if let Some(mut batch) = found.batch_on(name, steps) {
                 batch.because = package_damage(stage, name, service).into_iter().collect();
                 batches.push(batch);
@@ -197,47 +196,40 @@ exec find "$STORE" -mindepth 1 -maxdepth 1 -type d -user "$OWNER" -perm -o=r \
     ))
 }
 
-/// Adds the step that installs a service's binary, large or secret added files.
-fn push_extra_files(
+/// Adds the steps that install the packages which the inventory adds to a service.
+fn push_added_packages(
     stage: &StageContext<'_>,
     host: &Host,
-    service: &ServiceName,
+    facts: &HostFacts,
+    service: &Service,
     steps: &mut StepCollector,
 ) {
-    let wanted = &stage.context.cluster.services[service];
-    let Some(extra) = OpaqueFiles::new(wanted, &host.name) else {
-        return;
-    };
-    let key = (host.name.clone(), extra.package_name().clone());
-    let Some(tree) = stage.trees.get(&key) else {
-        return;
-    };
+    for added in AddedPackage::on_host(service, stage.context.placement, &host.name, facts) {
+        let Some(tree) = stage.trees.get(&(host.name.clone(), added.name)) else {
+            continue;
+        };
+        let file = match &tree.missing {
+            None => {
+                steps.unchanged += 1;
+                continue;
+            }
+            Some(MissingPackage::File(file)) => Some(file),
+            Some(_) => None,
+        };
 
-    let file = match &tree.missing {
-        None => {
-            steps.unchanged += 1;
-            return;
-        }
-        Some(MissingPackage::File(file)) => Some(file),
-        Some(_) => None,
-    };
-    let mut description = format!("files: {}", extra.describe_names());
-    if !wanted.left_out_files.is_empty() {
-        let names = join_first(wanted.left_out_files.iter().cloned(), 10, ", ");
-        description += &format!(" (left out: {names})");
+        let user = stage.context.system_user(host, &service.name);
+        steps.steps.push(Step::Package {
+            name: service.name.to_string(),
+            version: added.description,
+            sha256: file.map(|f| f.sha256.clone()).unwrap_or_default(),
+            store: tree.home.clone(),
+            size: file.map_or(0, |f| f.size),
+            strip: 0,
+            gzip: file.is_some_and(|f| f.gzip),
+            owner: user.filter(|_| added.is_private),
+            tools: BTreeMap::new(),
+            links: BTreeMap::new(),
+            private: added.is_private,
+        });
     }
-
-    steps.steps.push(Step::Package {
-        name: service.to_string(),
-        version: description,
-        sha256: file.map(|f| f.sha256.clone()).unwrap_or_default(),
-        store: tree.home.clone(),
-        size: file.map_or(0, |f| f.size),
-        strip: 0,
-        gzip: file.is_some_and(|f| f.gzip),
-        owner: stage.context.system_user(host, service),
-        tools: BTreeMap::new(),
-        links: BTreeMap::new(),
-        private: true,
-    });
 }

@@ -6,25 +6,27 @@
 //!    So are the files of `folder` settings.
 //! 3. That package is named after what is in it. A change of one of its files gives all of them
 //!    another path, which restarts whoever reads one.
+//! 4. The jars and the Python requirements of jobs are packages of their own, named in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_catalog::{Catalog, DynamicKeys};
 use sdtd_facts::HostFacts;
-use sdtd_inventory::{Cluster, ExtraFile, FileSource, Service};
+use sdtd_inventory::{Cluster, ExtraFile, FileSource, LibraryPackage, Service};
 use sdtd_model::digest::sha256_hex;
-use sdtd_model::id::{CpuArchitecture, HostName, ServiceName};
+use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::join_first;
 use sdtd_packages as artifact;
+use sdtd_packages::wheels::HostPlatform;
 use sdtd_plan_model::FolderClaim;
 
 use crate::desired::{DesiredFile, DesiredFolder, DesiredInstance};
 use crate::hosts::paths::HostPaths;
+use crate::hosts::platform::host_platform;
 use crate::placement::Placement;
 
-use super::{HostPackage, MissingPackage, PackageHost, PackageKey, PackageOffer, PackageOffers};
+use super::{HostPackage, MissingPackage, PackageKey, PackageOffer, PackageOffers};
 
 /// The files that the inventory adds to a service, with their places on one host.
 pub(crate) struct ExtraFiles {
@@ -39,7 +41,8 @@ impl ExtraFiles {
     /// Collects the files that the inventory adds to a service on a host.
     /// `config` is the folder of the service's configuration.
     pub(crate) fn new(service: &Service, host: &HostName, paths: &HostPaths, config: &str) -> Self {
-        let tree = OpaqueFiles::new(service, host).map(|opaque| opaque.unpacked_path(paths));
+        let tree =
+            AddedPackage::of_files(service, host).map(|package| package.unpacked_path(paths));
         Self {
             files: extra_files_on_host(service, host),
             folder: format!("{config}/files"),
@@ -210,32 +213,41 @@ fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, E
     files
 }
 
-/// Returns the folders of this machine in which a service's added files include Python wheels.
-pub(super) fn wheel_folders(service: &Service) -> BTreeSet<PathBuf> {
-    let mut folders = BTreeSet::new();
-    for file in service.process.files.values() {
-        if let ExtraFile::Opaque {
-            from: FileSource::Path(path),
-            ..
-        } = file
-            && path.extension().is_some_and(|ending| ending == "whl")
-        {
-            folders.extend(path.parent().map(Path::to_owned));
+/// A package that the inventory adds to a service: its files that are binary, large or secret, or
+/// the libraries of a program that it runs.
+pub(crate) struct AddedPackage {
+    /// Its name in a host's store: that of the service, and a hash of its content.
+    pub(crate) name: ServiceName,
+    /// What is in it, for people.
+    pub(crate) description: String,
+    /// Whether only the service's user may read it.
+    pub(crate) is_private: bool,
+    source: artifact::PackageSource,
+}
+
+impl AddedPackage {
+    /// Lists a service's added packages on a host; none if it has no instance there.
+    pub(crate) fn on_host(
+        service: &Service,
+        placement: &Placement,
+        host: &HostName,
+        facts: &HostFacts,
+    ) -> Vec<Self> {
+        let mut instances = placement.instances_on(host);
+        if !instances.any(|id| id.service == service.name) {
+            return Vec::new();
         }
+        let libraries = service.libraries.iter();
+        let libraries =
+            libraries.filter_map(|(name, library)| Self::of_library(name, library, facts));
+        Self::of_files(service, host)
+            .into_iter()
+            .chain(libraries)
+            .collect()
     }
-    folders
-}
 
-/// A service's added files that are binary, large or secret, as one package.
-pub(crate) struct OpaqueFiles {
-    /// The name of their package: that of the service, and a hash of the files.
-    name: ServiceName,
-    files: BTreeMap<String, FileSource>,
-}
-
-impl OpaqueFiles {
-    /// Returns `None` if the service has no such files on this host.
-    pub(crate) fn new(service: &Service, host: &HostName) -> Option<Self> {
+    /// Returns `None` if the service has no binary, large or secret files on this host.
+    fn of_files(service: &Service, host: &HostName) -> Option<Self> {
         let mut sums = String::new();
         let mut files = BTreeMap::new();
         for (name, file) in extra_files_on_host(service, host) {
@@ -247,27 +259,62 @@ impl OpaqueFiles {
         if files.is_empty() {
             return None;
         }
+
+        let mut description = format!("files: {}", join_first(files.keys().cloned(), 5, ", "));
+        if !service.left_out_files.is_empty() {
+            let names = join_first(service.left_out_files.iter().cloned(), 10, ", ");
+            description += &format!(" (left out: {names})");
+        }
         let name = format!("{}-files-{}", service.name, &sha256_hex(&sums)[..12]);
-        let name = name.parse().ok()?;
-        Some(Self { name, files })
+        Some(Self {
+            source: files_source(&name, &files),
+            name: name.parse().ok()?,
+            description,
+            is_private: true,
+        })
     }
 
-    /// Lists the names of the first five files for people.
-    pub(crate) fn describe_names(&self) -> String {
-        join_first(self.files.keys().cloned(), 5, ", ")
+    fn of_library(name: &ServiceName, library: &LibraryPackage, facts: &HostFacts) -> Option<Self> {
+        let (name, description, source) = match library {
+            LibraryPackage::Jars(files) => {
+                let names = files.keys().filter_map(|path| path.rsplit('/').next());
+                let description =
+                    format!("jars: {}", join_first(names.map(str::to_owned), 5, ", "));
+                (
+                    name.clone(),
+                    description,
+                    files_source(name.as_str(), files),
+                )
+            }
+            LibraryPackage::Wheels {
+                lock,
+                local_folders,
+            } => {
+                let platform = host_platform(facts);
+                let name = wheel_package_name(name.as_str(), &platform).parse().ok()?;
+                let source = artifact::PackageSource::Wheels(artifact::WheelSet {
+                    lock: lock.clone(),
+                    python_version: platform.python_version,
+                    into: "lib".to_owned(),
+                    local_folders: local_folders.clone(),
+                });
+                (name, "Python requirements".to_owned(), source)
+            }
+        };
+        Some(Self {
+            name,
+            description,
+            is_private: false,
+            source,
+        })
     }
 
-    /// Returns the name under which a host's packages list these files.
-    pub(crate) fn package_name(&self) -> &ServiceName {
-        &self.name
-    }
-
-    /// Returns the folder in a host's package store into which the files are unpacked.
+    /// Returns the folder in a host's package store into which it is unpacked.
     fn unpacked_path(&self, paths: &HostPaths) -> String {
         format!("{}/{}", paths.package_store(), self.name)
     }
 
-    /// Returns the package of these files on a host: its folder, and what is still missing.
+    /// Returns its folder on a host, and what is still missing there.
     pub(crate) fn package_for_host(
         &self,
         paths: &HostPaths,
@@ -286,76 +333,72 @@ impl OpaqueFiles {
             missing,
         }
     }
+}
 
-    /// Returns the request with which this machine packs the files.
-    fn package_request(&self, arch: CpuArchitecture) -> artifact::PackageRequest {
-        let mut texts = BTreeMap::new();
-        let mut binary_files = BTreeMap::new();
-        let mut links = BTreeMap::new();
-        let mut locks = BTreeMap::new();
-        texts.insert(artifact::NAME_FILE.to_owned(), self.name.to_string());
-        for (name, from) in &self.files {
-            match from {
-                FileSource::Inventory(text) => _ = texts.insert(name.clone(), text.clone()),
-                FileSource::Path(path) => _ = binary_files.insert(name.clone(), path.clone()),
-                FileSource::Link(target) => _ = links.insert(name.clone(), target.clone()),
-                FileSource::LockedJars(lock) => _ = locks.insert(name.clone(), lock.clone()),
-            }
-        }
+/// Returns the name of a package of wheels on a host: `-313` follows for Python 3.13. Of several,
+/// that for the newest Python sorts last.
+pub(crate) fn wheel_package_name(package: &str, platform: &HostPlatform) -> String {
+    let (major, minor) = platform.python_version.split_once('.').unwrap_or_default();
+    format!("{package}-{major}{minor:0>2}")
+}
 
-        artifact::PackageRequest {
-            name: self.name.to_string(),
-            version: "1".to_owned(),
-            arch,
-            sources: vec![artifact::PackageSource::Files {
-                texts,
-                others: binary_files,
-                links,
-                locks,
-            }],
-            given: None,
-            file_names: Vec::new(),
-            in_use: Vec::new(),
+fn files_source(package: &str, files: &BTreeMap<String, FileSource>) -> artifact::PackageSource {
+    let mut texts = BTreeMap::from([(artifact::NAME_FILE.to_owned(), package.to_owned())]);
+    let mut others = BTreeMap::new();
+    let mut links = BTreeMap::new();
+    let mut locks = BTreeMap::new();
+    for (name, from) in files {
+        match from {
+            FileSource::Inventory(text) => _ = texts.insert(name.clone(), text.clone()),
+            FileSource::Path(path) => _ = others.insert(name.clone(), path.clone()),
+            FileSource::Link(target) => _ = links.insert(name.clone(), target.clone()),
+            FileSource::LockedJars(lock) => _ = locks.insert(name.clone(), lock.clone()),
         }
+    }
+    artifact::PackageSource::Files {
+        texts,
+        others,
+        links,
+        locks,
     }
 }
 
-/// Returns the name and the package of a service's [`OpaqueFiles`] on a host; `None` if it has
-/// none, or no instance there.
-pub(crate) fn opaque_files_package(
-    service: &Service,
-    placement: &Placement,
-    host: PackageHost<'_>,
-    packages: &PackageOffers,
-) -> Option<(ServiceName, HostPackage)> {
-    let mut instances = placement.instances_on(host.name);
-    if !instances.any(|id| id.service == service.name) {
-        return None;
-    }
-    let files = OpaqueFiles::new(service, host.name)?;
-    let tree = files.package_for_host(host.paths, host.facts, packages);
-    Some((files.name, tree))
+/// The requests for the added packages that hosts lack.
+#[derive(Default)]
+pub struct AddedPackageRequests {
+    /// Those for the files of services, which may have secrets, and so belong in no bundle.
+    pub files: BTreeMap<PackageKey, artifact::PackageRequest>,
+    /// Those for libraries, which are downloaded.
+    pub libraries: BTreeMap<PackageKey, artifact::PackageRequest>,
 }
 
-/// Returns the requests to pack the binary, large or secret added files that hosts lack.
+/// Returns the requests to make the added packages that hosts lack.
 #[must_use]
-pub fn opaque_files_requests(
+pub fn added_package_requests(
     cluster: &Cluster,
     placement: &Placement,
     facts: &BTreeMap<HostName, HostFacts>,
-) -> BTreeMap<PackageKey, artifact::PackageRequest> {
-    let mut requests = BTreeMap::new();
+) -> AddedPackageRequests {
+    let mut requests = AddedPackageRequests::default();
     for (host, facts) in facts.iter().filter(|(host, _)| cluster.is_listed(host)) {
-        for service in placement
-            .instances_on(host)
-            .filter_map(|id| cluster.services.get(&id.service))
-        {
-            let opaque = OpaqueFiles::new(service, host);
-            if let Some(opaque) =
-                opaque.filter(|opaque| !facts.store.contains(opaque.name.as_str()))
-            {
-                let key = (opaque.name.clone(), facts.arch.into());
-                requests.insert(key, opaque.package_request(facts.arch));
+        let services = cluster.services.values();
+        let added =
+            services.flat_map(|service| AddedPackage::on_host(service, placement, host, facts));
+        for package in added.filter(|package| !facts.store.contains(package.name.as_str())) {
+            let request = artifact::PackageRequest {
+                name: package.name.to_string(),
+                version: "1".to_owned(),
+                arch: facts.arch,
+                sources: vec![package.source],
+                given: None,
+                file_names: Vec::new(),
+                in_use: Vec::new(),
+            };
+            let key = (package.name, facts.arch.into());
+            if package.is_private {
+                requests.files.insert(key, request);
+            } else {
+                requests.libraries.insert(key, request);
             }
         }
     }

@@ -643,7 +643,7 @@ pub fn package_request(
                     lock: lock_text(lock)?,
                     python_version: python_version.clone(),
                     into: text(into)?,
-                    local_folders: extra_files::wheel_folders(service),
+                    local_folders: sdtd_inventory::wheel_folders(service.process.files.values()),
                 })
             }
             descriptor::PackageSourceSpec::Go { package, tags } => {

@@ -279,6 +279,7 @@ impl RenderContext<'_> {
             "user": member.user.clone().unwrap_or_default(), "env": line.env,
             "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
             "before_start": self.render_words(&place, values, &role.run.before_start)?,
+            "tmp": self.render_words(&place, values, role.run.tmp_folder.as_slice())?.pop(),
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "always_restart": role.run.always_restart, "has_java_launcher": java_launcher.is_some(),
             "is_monitor": role.monitor.is_some(), "sees_all_processes": role.run.sees_all_processes,

@@ -12,6 +12,7 @@
 //!    again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use serde_json::Value as Json;
 use tracing::debug;
@@ -24,7 +25,8 @@ use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::contains_in_any_form;
-use sdtd_model::id::{HostName, ServiceName};
+use sdtd_model::id::{HostName, JobName, ServiceName};
+use sdtd_model::job_secret_setting;
 use sdtd_model::security::SecurityPhase;
 
 use crate::hosts::paths::HostPaths;
@@ -33,6 +35,10 @@ use crate::placement::Placement;
 
 /// How many values of a secret a host keeps, the present one included.
 const KEPT_VALUES: usize = 4;
+
+/// The definition of the settings in which an engine keeps the secrets of its jobs.
+static JOB_SECRET: LazyLock<SettingSpec> =
+    LazyLock::new(|| SettingSpec::secret("a secret variable of a job"));
 
 /// The content of a host's `secrets.json`: the values of each secret by `<service>.<setting>`, the
 /// present one first.
@@ -135,7 +141,46 @@ pub fn secret_settings<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<Se
             }
         }
     }
+
+    for (job_name, job) in &cluster.jobs {
+        for variable in &job.definition.secrets {
+            let name = job_secret_setting(job_name, variable);
+            let engine = cluster.services.get(&job.engine);
+            let value = engine.and_then(|engine| engine.settings.get(&name)?.as_str());
+            secrets.push(SecretSetting {
+                service: &job.engine,
+                name,
+                spec: &JOB_SECRET,
+                value,
+            });
+        }
+    }
     secrets
+}
+
+/// Returns a digest of a job's secrets, whose values `value_of` gives; empty if it has none.
+///
+/// Anybody can read it in the job's record. The engine's own secrets are its salt, so that it is of
+/// no use for guessing a weak password.
+pub(crate) fn job_secrets_digest(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    name: &JobName,
+    value_of: impl Fn(&SecretSetting<'_>) -> String,
+) -> String {
+    let job = cluster.jobs.get(name);
+    let Some(job) = job.filter(|job| !job.definition.secrets.is_empty()) else {
+        return String::new();
+    };
+
+    let own_prefix = job_secret_setting(name, "");
+    let mut secrets = secret_settings(cluster, catalog);
+    secrets.retain(|secret| {
+        let is_salt = !std::ptr::eq(secret.spec, &*JOB_SECRET);
+        *secret.service == job.engine && (is_salt || secret.name.starts_with(&own_prefix))
+    });
+    let values: Vec<String> = secrets.iter().map(value_of).collect();
+    sha256_hex(&values.join("\0"))[..16].to_owned()
 }
 
 /// Lists a setting that is a secret, or the secret fields of the entries of a `map`, by name.

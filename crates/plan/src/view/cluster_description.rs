@@ -155,6 +155,7 @@ fn remove_hook_probes(status: &mut StatusProbes, member: Option<&InstanceView>) 
     status.role.take_if(|probe| probe.runs_hook());
     status.version.take_if(|probe| probe.runs_hook());
     status.connectors.take_if(|probe| probe.runs_hook());
+    status.jobs.take_if(|probe| probe.runs_hook());
     if !status.health.iter().any(Probe::runs_hook) {
         return;
     }

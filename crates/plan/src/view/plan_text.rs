@@ -355,13 +355,14 @@ pub fn mask_plan(plan: &Plan) -> Plan {
     }
 
     for change in plan.waves.iter_mut().flat_map(|wave| &mut wave.jobs) {
-        // Any argument or setting may be a password.
+        // Any argument, setting or variable may be a password.
         if let JobAction::Deploy(job, _) = &mut change.action {
             let definition = &mut job.definition;
             for value in definition
                 .args
                 .iter_mut()
                 .chain(definition.config.values_mut())
+                .chain(definition.env.values_mut())
             {
                 sdtd_model::secret::DOTS.clone_into(value);
             }

@@ -9,19 +9,24 @@ use std::collections::BTreeMap;
 use minijinja::value::{Serde, Value};
 
 use sdtd_catalog::RenderError;
+use sdtd_catalog::descriptor::SettingKind;
 use sdtd_catalog::template_values::{
-    ClusterValues, HostValues, InstanceValues, PathValues, SecurityValues, ServiceValues,
-    TemplateValues,
+    ClusterValues, HostValues, InstanceValues, JobValues, PathValues, SecurityValues,
+    ServiceValues, TemplateValues,
 };
 use sdtd_inventory::{Host, Service};
+use sdtd_model::job_secret_setting;
 use sdtd_model::security::SecurityPhase;
 use sdtd_plan_model::{InstanceView, RoleRef};
 
 use crate::hosts::paths::HostPaths;
+use crate::hosts::platform::host_platform;
 use crate::packages;
+use crate::packages::extra_files::wheel_package_name;
 use crate::render::certificates::certificate_paths;
 use crate::render::context::{RenderContext, ServiceContext, bind_address, own_address};
 use crate::transitions::finalization::pinned_settings;
+use crate::transitions::secret_settings::job_secrets_digest;
 
 use super::cluster_description::describe_cluster;
 
@@ -54,8 +59,44 @@ impl RenderContext<'_> {
             services: self.other_services(service, host),
             references: BTreeMap::new(),
             connector_secrets: service.connector_secrets.clone(),
+            jobs: self.job_values(service),
         };
         Value::from(Serde(&values))
+    }
+
+    /// Returns the secrets of the jobs that a service runs. The cluster must have its generated
+    /// values.
+    fn job_values(&self, engine: &Service) -> BTreeMap<String, JobValues> {
+        let value_of = |setting: &str| {
+            let value = engine
+                .settings
+                .get(setting)
+                .and_then(|value| value.as_str());
+            value.unwrap_or_default().to_owned()
+        };
+
+        let mut jobs = BTreeMap::new();
+        for (name, job) in &self.cluster.jobs {
+            if job.engine != engine.name {
+                continue;
+            }
+            let variables = job.definition.secrets.iter();
+            let values = JobValues {
+                secrets: variables
+                    .map(|variable| {
+                        (
+                            variable.clone(),
+                            value_of(&job_secret_setting(name, variable)),
+                        )
+                    })
+                    .collect(),
+                secrets_digest: job_secrets_digest(self.cluster, self.catalog, name, |secret| {
+                    value_of(&secret.name)
+                }),
+            };
+            jobs.insert(name.to_string(), values);
+        }
+        jobs
     }
 
     /// Adds the references that a service uses to the values of one of its instances. They may have
@@ -191,6 +232,24 @@ impl RenderContext<'_> {
         }
     }
 
+    /// Returns the folder with the packages of a service's `requirements` setting; empty without.
+    fn wheels_folder(
+        &self,
+        service_context: &ServiceContext<'_>,
+        paths: &HostPaths,
+        member: &InstanceView,
+    ) -> String {
+        let mut settings = service_context.folder.descriptor.settings.iter();
+        let setting = settings.find(|(_, spec)| spec.kind == SettingKind::Requirements);
+        let package =
+            setting.and_then(|(name, _)| service_context.service.settings.get(name)?.as_str());
+        let Some((package, facts)) = package.zip(self.facts.get(&member.id.host)) else {
+            return String::new();
+        };
+        let tree = wheel_package_name(package, &host_platform(facts));
+        format!("{}/{tree}/lib", paths.package_store())
+    }
+
     fn path_values(
         &self,
         service_context: &ServiceContext<'_>,
@@ -211,6 +270,8 @@ impl RenderContext<'_> {
             data,
             logs: paths.log_folder(folder),
             files: extra_files.opaque_folder(),
+            wheels: self.wheels_folder(service_context, paths, member),
+            packages: paths.package_store(),
             hooks: paths.hooks_folder(name),
             state: paths.unit_state_folder(&member.unit),
         }

@@ -20,13 +20,19 @@ pub enum AgentRequest<'a> {
     Read,
     /// Replaces the job's record atomically.
     Write { record: &'a JobRecord },
-    /// Appends a part in base64 to a run's file. An empty part ends the file, which exists only
-    /// from then on.
-    Store { run: &'a JobRun, part: &'a str },
-    /// Deletes the job's stored files, except those of this run.
+    /// Returns whether the job has a stored file of this name.
+    Has { file: &'a str },
+    /// Appends a part in base64 to a file of the job. An empty part ends the file, which exists
+    /// only from then on.
+    Store { file: &'a str, part: &'a str },
+    /// Deletes the job's stored files and old states, except what this run needs.
     Prune { run: &'a JobRun },
-    /// Fails if the engine can tell without a submission that the run would not start.
-    Check { run: &'a JobRun },
+    /// Fails if the engine can tell without a submission that the run would not start, or that the
+    /// state of the run which it continues does not fit.
+    Check {
+        run: &'a JobRun,
+        continues: Option<&'a JobRun>,
+    },
     /// Submits a run. The same run never runs twice, even if it is submitted twice.
     Submit { run: &'a JobRun },
     /// Returns the status of a run.

@@ -5,7 +5,8 @@
 //! 3. The record of a new version names its fallback, so whoever finds an unfinished trial can
 //!    finish it.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -14,12 +15,14 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tracing::debug;
 
+use sdtd_inventory::hash_files;
 use sdtd_model::digest::to_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
 use sdtd_model::retry::Retry;
-use sdtd_model::{DesiredJob, JobDefinition};
+use sdtd_model::{DesiredJob, JobDefinition, JobFolder};
+use sdtd_packages::archive_writer::write_tar_gz;
 use sdtd_plan_model::job_model::{
     JobAction, JobRecord, JobRun, JobStart, JobState, JobStatus, ObservedJob, RolloutPhase,
 };
@@ -35,6 +38,8 @@ const STARTING_WITHIN: Duration = Duration::from_secs(30);
 /// How long a new version must keep running after its first checkpoint, which may precede its first
 /// record.
 const PROBATION: Duration = Duration::from_secs(10);
+/// How many lines of its log are shown for a run that has failed without an error.
+const LOG_LINES: usize = 12;
 /// How many bytes of a job's file are sent in one request.
 const PART_BYTES: usize = 1 << 20;
 
@@ -157,17 +162,23 @@ impl<A: JobAgent> JobRollout<'_, A> {
         if let JobStart::From(path) = start {
             run.from = Some(path.clone());
         }
-        self.store_files(wanted, &run).await?;
+        self.store_files(wanted).await?;
 
         // A finished job is no fallback: it would do its work again.
         let previous = present.clone().filter(|job| {
             job.record.phase == RolloutPhase::Accepted && job.status.state != JobState::Finished
         });
         (self.report_progress)("checking it");
-        if let Err(problem) = self
-            .ask_agent::<()>(AgentRequest::Check { run: &run })
-            .await
-        {
+        let with_state = present
+            .as_ref()
+            .filter(|job| job.status.state.is_active() || job.restore_point().is_some());
+        let check = AgentRequest::Check {
+            run: &run,
+            continues: with_state
+                .filter(|_| uses_latest_state(start))
+                .map(|job| &job.record.run),
+        };
+        if let Err(problem) = self.ask_agent::<()>(check).await {
             let failure = StartFailure::from_refusal(problem)?;
             let consequence = match previous {
                 Some(previous) => describe_fallback(&self.resume_job(previous, within).await),
@@ -182,6 +193,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         };
         if uses_latest_state(start) {
             run.from.clone_from(&restore_point);
+        } else if *start == JobStart::Fresh {
+            run.discards.clone_from(&restore_point);
         }
 
         let fallback =
@@ -262,6 +275,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         if state == JobState::Absent {
             // An interrupted submission may still arrive. With the same ID, only one of them runs.
             run.id = observed.record.run.id;
+            run.discards = observed.record.run.discards;
         }
         self.start_accepted_run(&run, within).await
     }
@@ -320,13 +334,25 @@ impl<A: JobAgent> JobRollout<'_, A> {
                 within.as_secs(),
                 status.detail
             ),
+            (JobState::Stalled, _) => format!("makes no progress ({})", status.detail),
             (JobState::Stopped, _) => "was stopped at its start".to_owned(),
             (JobState::Restarting | JobState::Failed, _) => "failed at its start".to_owned(),
         };
-        Ok(Err(StartFailure {
-            reason,
-            error: status.error,
-        }))
+        let mut error = status.error;
+        if error.is_empty() {
+            error = self.fetch_log_end(run).await;
+        }
+        Ok(Err(StartFailure { reason, error }))
+    }
+
+    /// Returns the last lines of a run's log, which may tell what it waits for; none if the engine
+    /// has no log.
+    async fn fetch_log_end(&mut self, run: &JobRun) -> Vec<String> {
+        let log: Result<Vec<String>, _> = self.ask_agent(AgentRequest::Log { run }).await;
+        let mut lines = log
+            .inspect_err(|problem| debug!(job = %self.job, ?problem, "no log of a failed run"))
+            .unwrap_or_default();
+        lines.split_off(lines.len().saturating_sub(LOG_LINES))
     }
 
     /// Stops the recorded run, with a savepoint if it runs. Returns the path to resume from, if
@@ -431,41 +457,41 @@ impl<A: JobAgent> JobRollout<'_, A> {
         Ok(Some(ObservedJob { record, status }))
     }
 
-    async fn store_files(&mut self, wanted: &DesiredJob, run: &JobRun) -> Result<(), Problem> {
-        (self.report_progress)("sending its file");
-        self.store_file(&wanted.file, run).await?;
+    /// Sends the job's file and its folder, as far as the agent lacks them. They are named after
+    /// their content.
+    async fn store_files(&mut self, wanted: &DesiredJob) -> Result<(), Problem> {
+        (self.report_progress)("sending its files");
+        let definition = &wanted.definition;
+        let file = format!("{}.{}", definition.sha256, definition.kind);
+        self.store_file(&file, || read_program(wanted)).await?;
 
-        // The agent names a stored file after the hash and the kind of the run that it comes with.
-        let mut of_jar = run.clone();
-        of_jar.definition.kind = "jar".to_owned();
-        for (file, sha256) in wanted.jar_files.iter().zip(&run.definition.jars) {
-            of_jar.definition.sha256.clone_from(sha256);
-            self.store_file(file, &of_jar).await?;
+        if let Some(folder) = &definition.folder {
+            let file = format!("{}.tar.gz", folder.sha256);
+            self.store_file(&file, || pack_folder(wanted, folder))
+                .await?;
         }
         Ok(())
     }
 
-    async fn store_file(&mut self, file: &Path, run: &JobRun) -> Result<(), Problem> {
-        // A file that can't be read fails the comparison below.
-        let bytes = tokio::fs::read(file)
-            .await
-            .inspect_err(|error| debug!(?file, %error, "could not read a job's file"))
-            .unwrap_or_default();
-        if to_hex(&Sha256::digest(&bytes)) != run.definition.sha256 {
-            return Err(Problem::new(
-                ErrorCode::PlanOutdated,
-                format!("{} has changed since the plan was made", file.display()),
-            ));
+    async fn store_file(
+        &mut self,
+        file: &str,
+        read: impl FnOnce() -> io::Result<Vec<u8>>,
+    ) -> Result<(), Problem> {
+        if self.ask_agent(AgentRequest::Has { file }).await? {
+            return Ok(());
         }
+        let bytes = read().map_err(|error| {
+            let cause = format!("the files of job {} can't be sent: {error}", self.job);
+            Problem::new(ErrorCode::PlanOutdated, cause)
+        })?;
 
         for part in bytes.chunks(PART_BYTES) {
-            self.ask_agent::<()>(AgentRequest::Store {
-                run,
-                part: &BASE64_STANDARD.encode(part),
-            })
-            .await?;
+            let part = &BASE64_STANDARD.encode(part);
+            self.ask_agent::<()>(AgentRequest::Store { file, part })
+                .await?;
         }
-        self.ask_agent(AgentRequest::Store { run, part: "" }).await
+        self.ask_agent(AgentRequest::Store { file, part: "" }).await
     }
 
     async fn write_record(&mut self, run: &JobRun, phase: RolloutPhase) -> Result<(), Problem> {
@@ -484,6 +510,35 @@ impl<A: JobAgent> JobRollout<'_, A> {
     }
 }
 
+fn read_program(job: &DesiredJob) -> io::Result<Vec<u8>> {
+    let bytes = std::fs::read(&job.file)?;
+    require_unchanged(&to_hex(&Sha256::digest(&bytes)), &job.definition.sha256)?;
+    Ok(bytes)
+}
+
+/// Returns the files of a job's folder as a tar file, compressed with gzip.
+fn pack_folder(job: &DesiredJob, folder: &JobFolder) -> io::Result<Vec<u8>> {
+    // The target of a link may lie outside the folder.
+    let mut tree = BTreeMap::new();
+    for (name, path) in &job.folder_files {
+        tree.insert(name.into(), path.canonicalize()?);
+    }
+    let archive = tempfile::NamedTempFile::new()?;
+    write_tar_gz(&tree, archive.as_file())?;
+    require_unchanged(&hash_files(&job.folder_files)?, &folder.sha256)?;
+    std::fs::read(archive.path())
+}
+
+fn require_unchanged(checksum: &str, planned: &str) -> io::Result<()> {
+    if checksum == planned {
+        Ok(())
+    } else {
+        Err(io::Error::other(
+            "a file has changed since the plan was made",
+        ))
+    }
+}
+
 /// Whether a job starts from its own latest state, not from none or from a given savepoint.
 fn uses_latest_state(start: &JobStart) -> bool {
     matches!(start, JobStart::Resume | JobStart::ResumeOrRepeat)
@@ -495,6 +550,7 @@ fn create_run(definition: &JobDefinition, from: Option<String>) -> JobRun {
         definition: definition.clone(),
         from,
         ignores_extra_state: false,
+        discards: None,
     }
 }
 

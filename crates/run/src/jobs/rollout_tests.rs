@@ -51,11 +51,17 @@ impl JobAgent for SimulatedEngine {
         match request {
             AgentRequest::Read => answer = json!(self.record),
             AgentRequest::Write { record } => self.record = Some(record.clone()),
-            AgentRequest::Store { run, part: "" } => {
-                _ = self.files.insert(run.definition.sha256.clone())
+            AgentRequest::Has { file } => {
+                answer = json!(self.files.contains(file.trim_end_matches('.')))
+            }
+            AgentRequest::Store { file, part: "" } => {
+                assert!(
+                    self.files.insert(file.replace('.', "")),
+                    "a file is sent again"
+                );
             }
             AgentRequest::Prune { run } => self.files.retain(|file| *file == run.definition.sha256),
-            AgentRequest::Check { run } if run.definition.args == ["invalid"] => {
+            AgentRequest::Check { run, .. } if run.definition.args == ["invalid"] => {
                 return Err(refusal);
             }
             AgentRequest::Submit { run } if run.definition.args == ["refused"] => {
@@ -74,6 +80,7 @@ impl JobAgent for SimulatedEngine {
                 };
                 assert!(self.runs.insert(run.id.clone(), status).is_none());
             }
+            AgentRequest::Log { .. } => answer = json!(["the cause"]),
             AgentRequest::Status { run } => answer = json!(self.advance_run(run)),
             AgentRequest::Stop { run } | AgentRequest::Cancel { run } => {
                 self.advance_run(run);
@@ -130,7 +137,8 @@ impl SimulatedEngine {
         let job = DesiredJob {
             engine: "mill".parse().unwrap(),
             file: file.path().to_owned(),
-            jar_files: Vec::new(),
+            folder_files: BTreeMap::new(),
+            logins: BTreeMap::new(),
             ready_within: 3,
             definition,
         };
@@ -158,7 +166,7 @@ async fn a_bad_version_leaves_the_previous_one_running_and_shows_the_cause() {
         engine.deploy("old").await.unwrap();
         let problem = engine.deploy(program).await.unwrap_err();
         assert_eq!(problem.code, Some(ErrorCode::JobDoesNotRun));
-        assert_eq!(problem.log == ["the cause"], program != "hangs");
+        assert_eq!(problem.log, ["the cause"]);
         assert_eq!(
             engine.runs.len() == 1,
             program == "invalid",

@@ -11,6 +11,7 @@ use sdtd_inventory::HostReplacement;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_plan::PlanInput;
 use sdtd_plan::input::plan_options::SecurityAction;
+use sdtd_plan::packages::extra_files::added_package_requests;
 use sdtd_plan::packages::{PackageOffers, missing_packages};
 use sdtd_plan::placement::Placement;
 use sdtd_plan::planner::removal_refusals;
@@ -32,7 +33,7 @@ use super::dynamic_drift::find_dynamic_drift;
 use super::few_replicas::few_replicas_notes;
 use super::foreign_things::refuse_foreign_things;
 use super::host_replacement::{check_may_replace, forget_replaced_hosts};
-use super::package_search::{FoundPackage, PackagePolicy, find_packages, pack_extra_files};
+use super::package_search::{FoundPackage, PackagePolicy, find_added_packages, find_packages};
 use super::package_verification::verify_packages;
 use super::planner::{RequestPlanner, plan_failure};
 use super::preflight::{
@@ -211,14 +212,9 @@ async fn offer_packages(
         }
     }
 
-    pack_extra_files(
-        session,
-        planner.observed,
-        placement,
-        &mut offers,
-        &mut files,
-    )
-    .await?;
+    let observed = planner.observed;
+    let added = added_package_requests(&observed.cluster, placement, &observed.facts);
+    find_added_packages(session, added, package_policy, &mut offers, &mut files).await?;
     Ok((offers, files))
 }
 

@@ -14,9 +14,8 @@ use sdtd_model::event_sink::EventSink;
 use sdtd_packages::{PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest};
 use sdtd_plan::PlanInput;
 use sdtd_plan::packages;
-use sdtd_plan::packages::extra_files;
+use sdtd_plan::packages::extra_files::AddedPackageRequests;
 use sdtd_plan::packages::{AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers};
-use sdtd_plan::placement::Placement;
 use sdtd_plan::transitions::packages_in_use::{hashes_in_use, remove_incomplete_sources};
 
 use crate::observed::Observed;
@@ -229,24 +228,45 @@ pub(super) fn package_request(
         .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
 }
 
-/// Packs the inventory's extra binary files that hosts lack, and adds the archives to `packages`
-/// and `files`.
-pub(super) async fn pack_extra_files(
+/// Makes the packages that the inventory adds to services and that hosts lack, and adds the
+/// archives to `packages` and `files`. Libraries are only downloaded under [`PackagePolicy::Fetch`].
+pub(super) async fn find_added_packages(
     session: &Session,
-    observed: &Observed,
-    placement: &Placement,
+    requests: AddedPackageRequests,
+    package_policy: PackagePolicy,
     packages: &mut PackageOffers,
     files: &mut BTreeMap<String, PathBuf>,
 ) -> Result<(), CommandFailure> {
     let package_cache = &session.config.package_cache;
-    for (key, request) in
-        extra_files::opaque_files_requests(&observed.cluster, placement, &observed.facts)
-    {
+    let failed = |problem| CommandFailure::new(FailureKind::Failed, problem);
+    let mut archives = Vec::new();
+    for (key, request) in requests.files {
         let packed = package_cache.resolve(&request, &|_| {}).await;
-        let artifact = packed
-            .map_err(|error| CommandFailure::new(FailureKind::Failed, package_problem(&error)))?;
-        packages.insert(key, PackageOffer::File(to_package_file(&artifact)));
-        files.insert(artifact.sha256, artifact.path);
+        archives.push((
+            key,
+            packed.map_err(|error| failed(package_problem(&error)))?,
+        ));
+    }
+
+    if !requests.libraries.is_empty() {
+        let opened = open_user_packages(package_cache, &session.events).await;
+        opened.map_err(failed)?;
+    }
+    for (key, request) in requests.libraries {
+        let archive = match package_policy {
+            PackagePolicy::OnlyName => package_cache.find_cached(&request),
+            PackagePolicy::Fetch => {
+                let fetch =
+                    fetch_package(package_cache, &request, key.0.to_string(), &session.events);
+                Some(fetch.await.map_err(failed)?)
+            }
+        };
+        archives.extend(archive.map(|archive| (key, archive)));
+    }
+
+    for (key, archive) in archives {
+        packages.insert(key, PackageOffer::File(to_package_file(&archive)));
+        files.insert(archive.sha256, archive.path);
     }
     Ok(())
 }

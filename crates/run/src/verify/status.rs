@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 
@@ -11,6 +12,7 @@ use sdtd_driver::ProbeAnswer;
 use sdtd_model::text_for_people::count_noun;
 use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::connector_model::ConnectorReport;
+use sdtd_plan_model::job_model::JobReport;
 
 use super::probe::Prober;
 
@@ -31,6 +33,9 @@ pub struct InstanceStatus {
     /// The connectors of its service with its own tasks; `None` if it reports none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectors: Option<Vec<ConnectorReport>>,
+    /// The jobs of its service; `None` if it reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<Vec<JobReport>>,
 }
 
 impl InstanceStatus {
@@ -96,21 +101,26 @@ impl Prober {
 
         if status.is_healthy {
             status.connectors = self.probe_connectors(member).await;
+            status.jobs = self.probe_report(probes.jobs.as_ref(), member).await;
         }
         status
     }
 
     /// Asks an instance about connectors; `None` if its role has none, or it does not answer.
     pub async fn probe_connectors(&self, member: &InstanceView) -> Option<Vec<ConnectorReport>> {
-        let probe = self
-            .view
-            .role_view(&member.id)?
-            .status
-            .connectors
-            .as_ref()?;
-        let answer = self.probe_instance(probe, member).await;
+        let probe = self.view.role_view(&member.id)?.status.connectors.as_ref();
+        self.probe_report(probe, member).await
+    }
+
+    /// Parses the JSON that a probe captures; `None` without a probe or a valid answer.
+    async fn probe_report<T: DeserializeOwned>(
+        &self,
+        probe: Option<&Probe>,
+        member: &InstanceView,
+    ) -> Option<T> {
+        let answer = self.probe_instance(probe?, member).await;
         let Some(text) = answer.value() else {
-            debug!(instance = %member.id, ?answer, "no report of connectors");
+            debug!(instance = %member.id, ?answer, "no report");
             return None;
         };
         serde_json::from_str(text)

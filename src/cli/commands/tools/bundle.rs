@@ -155,6 +155,8 @@ fn list_contents(
         choose_versions(cluster, catalog, &facts);
 
         let placement = planning_context::planned_placement(cluster, catalog, &facts);
+        let added = packages::extra_files::added_package_requests(cluster, &placement, &facts);
+        contents.requests.extend(added.libraries.into_values());
         for (service, _) in packages::missing_packages(cluster, catalog, &placement, &facts) {
             let wanted = &cluster.services[&service];
             let platform = HostPlatform {

@@ -1,13 +1,25 @@
-//! Jobs of Spark on a single local host, whose configuration folder nothing protects from its programs.
+//! Jobs on a single local host, whose configuration folder nothing protects from their programs.
+
+pub mod flink;
+pub mod spark;
+mod workbench;
 
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::wait_for;
 
 use super::{DestroyOnDrop, address, assert_no_stray_configuration, cluster_index};
 
-const SUM_PY: &str = "from pyspark.sql import SparkSession
+/// Its task needs a module, a file and a secret of the job.
+const SUM_PY: &str = "import os
+from pyspark.sql import SparkSession
+from lib.scale import scale
 numbers = SparkSession.builder.getOrCreate().sparkContext.range(1000)
-print('the sum is', numbers.map(lambda n: 2 * n).sum())
+print(os.environ['GREETING'], os.environ['KEY'], numbers.map(scale).sum())
+";
+
+const SCALE_PY: &str = "import os
+def scale(number):
+    return number * int(open('factor.txt').read()) if os.environ['KEY'] == \"it's secret\" else 0
 ";
 
 const SUM_JAVA: &str = r#"public class Sum {
@@ -38,12 +50,15 @@ fn assert_job_prints(cli: &Cli, job: &str, text: &str) {
 
 pub fn spark_runs_a_job_in_python() {
     let cli = Cli::new();
-    cli.write("sum.py", SUM_PY);
-    let inventory = write_inventory(&cli, "python: true", "sum: { file: sum.py }");
+    cli.write("sum/main.py", SUM_PY);
+    cli.write("sum/lib/scale.py", SCALE_PY);
+    cli.write("sum/factor.txt", "2");
+    let job = r#"sum: { from: sum, file: main.py, env: { GREETING: "hello ${cluster.name}" }, secrets: { KEY: "it's secret" } }"#;
+    let inventory = write_inventory(&cli, "python: true", job);
     let _cluster = DestroyOnDrop(&cli, inventory);
 
     deploy(&cli);
-    assert_job_prints(&cli, "sum", "the sum is 999000");
+    assert_job_prints(&cli, "sum", "hello tried ******** 999000");
     assert_no_stray_configuration(&cli);
 }
 

@@ -1,0 +1,100 @@
+//! Reads `python:`, the lock file with the Python requirements of an app, a job or a service.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use sdtd_catalog::ServiceFolder;
+use sdtd_catalog::descriptor::SettingKind;
+use sdtd_model::id::ServiceName;
+use sdtd_packages::wheels::without_requirements;
+
+use super::program_variables::scalar_text;
+use super::reader::InventoryReader;
+use crate::model::cluster::Service;
+use crate::model::process::LibraryPackage;
+use crate::yaml::tree::{MapEntry, YamlNode};
+
+/// Returns the text of the lock file that `node` names, inside the folder `from` or else relative
+/// to the inventory.
+pub(super) fn read_lock_file(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    from: Option<&YamlNode>,
+) -> Option<String> {
+    let name = reader.read_nonempty_text(node, "`python`")?;
+    let (written, folder) = lock_folder(reader, from)?;
+    let problem = match std::fs::read_to_string(folder.join(name)) {
+        Ok(text) if text.contains("--hash=") => return Some(text),
+        Ok(_) => "is not a lock file for pip".to_owned(),
+        Err(error) => format!("can't be read: {error}"),
+    };
+
+    let beside = ["requirements.txt", "uv.lock", "pyproject.toml"]
+        .map(|file| Path::new(name).with_file_name(file));
+    let mut sources = std::iter::once(Path::new(name)).chain(beside.iter().map(PathBuf::as_path));
+    let source =
+        sources.find(|file| !file.ends_with("requirements.lock") && folder.join(file).is_file());
+    let source = source.unwrap_or(&beside[0]);
+    let help = format!(
+        "run `sdtd lock-requirements {written}{}`, and write `python: {}`",
+        source.display(),
+        source.with_file_name("requirements.lock").display()
+    );
+    reader.refuse_value(node, format!("`{written}{name}` {problem}"), &help)
+}
+
+/// Returns the folder of a lock file as the inventory writes it, with a final slash, and its path.
+fn lock_folder(
+    reader: &mut InventoryReader<'_>,
+    from: Option<&YamlNode>,
+) -> Option<(String, PathBuf)> {
+    let Some(from) = from else {
+        return Some((String::new(), reader.context.folder.to_owned()));
+    };
+    // Whoever reads the folder reports an invalid `from`.
+    let written = format!("{}/", scalar_text(from)?.trim_end_matches('/'));
+    Some((written, reader.read_path(from, "the folder")?))
+}
+
+/// Reads a lock file as a package of `service`, with its name. The requirements named in `skipped`
+/// are left out.
+pub(super) fn read_wheel_package(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    from: Option<&YamlNode>,
+    service: &ServiceName,
+    skipped: &[String],
+) -> Option<(ServiceName, LibraryPackage)> {
+    let lock = without_requirements(&read_lock_file(reader, node, from)?, skipped);
+
+    // `sdtd lock-requirements` puts the wheels that it builds beside the lock file.
+    let path = lock_folder(reader, from)?.1.join(scalar_text(node)?);
+    let built = Some(path.with_file_name("wheels")).filter(|folder| folder.is_dir());
+    let package = LibraryPackage::Wheels {
+        lock: lock.clone(),
+        local_folders: built.into_iter().collect::<BTreeSet<_>>(),
+    };
+    Some((package.name(service, &lock)?, package))
+}
+
+/// Reads a setting of the type `requirements`, and stores the name of its package in it. `entries`
+/// are all keys of the service.
+pub(super) fn read_requirements_setting(
+    reader: &mut InventoryReader<'_>,
+    entry: &MapEntry,
+    entries: &[MapEntry],
+    folder: &ServiceFolder,
+    service: &mut Service,
+) -> Option<()> {
+    let from = entries.iter().find(|other| {
+        let setting = folder.descriptor.settings.get(&other.key);
+        setting.is_some_and(|setting| setting.kind == SettingKind::Folder)
+    });
+    let from = from.map(|entry| &entry.node);
+    let (name, package) = read_wheel_package(reader, &entry.node, from, &service.name, &[])?;
+    service
+        .settings
+        .insert(entry.key.clone(), name.as_str().into());
+    service.libraries.insert(name, package);
+    Some(())
+}

@@ -1,0 +1,123 @@
+//! Flink's SQL on one host, through edits that Flink itself would accept.
+
+use crate::support::dashboard::wait_for;
+
+use super::workbench::{Workbench, run_cases};
+
+const SERVICES: &str =
+    "  flink: { jobmanagers: 1, taskmanagers: 1, heap: 512M }\n  postgresql: { servers: 1 }\n";
+
+/// Writes a job with these statements, and a table for each of the case's topics.
+fn write_sql(bench: &Workbench<'_>, statements: &str) {
+    let tables = ["a", "b", "c", "d"].map(|table| {
+        format!(
+            "CREATE TABLE {table} (v STRING, t AS PROCTIME()) WITH ('connector' = 'kafka', 'topic' = 'NAME-{table}', 'format' = 'raw', \
+             'properties.bootstrap.servers' = '${{kafka.bootstrap}}', 'scan.startup.mode' = 'earliest-offset');\n"
+        )
+    });
+    bench.write("job.sql", &(tables.concat() + statements));
+    bench.set_job("file: job.sql");
+}
+
+fn assert_refused(bench: &Workbench<'_>, cause: &str) {
+    let texts = [cause, "--fresh", "the previous version goes on"];
+    bench.deploy().assert_code(1).assert_contains(&texts);
+}
+
+pub fn state_is_restored_only_where_it_fits_and_is_reported() {
+    run_cases(
+        SERVICES,
+        &[
+            ("swapped", swapped_statements_are_refused),
+            ("topic", a_table_of_another_topic_is_refused),
+            ("grouped", another_aggregate_is_refused),
+            ("large", state_above_5_mb_is_checkpointed),
+            ("database", a_job_writes_to_postgresql_and_stalls_with_it),
+        ],
+    );
+}
+
+fn swapped_statements_are_refused(bench: &Workbench<'_>) {
+    let (first, second) = (
+        "INSERT INTO c SELECT v FROM a;",
+        "INSERT INTO d SELECT v FROM b;",
+    );
+    write_sql(bench, &format!("{first}\n{second}"));
+    bench.deploy().assert_success();
+    bench.send("a", "a1");
+    bench.send("b", "b1");
+    bench.assert_topic("d", "b1");
+
+    write_sql(bench, &format!("{second}\n{first}"));
+    assert_refused(bench, "swapped-a");
+    bench.send("a", "a2");
+    bench.send("b", "b2");
+    bench.assert_topic("c", "a1 a2");
+    bench.assert_topic("d", "b1 b2");
+    bench.wait_for_row(30, |row| {
+        row["records_in"] == 4 && row["records_out"] == 4 && row["lag"] == 0
+    });
+}
+
+fn a_table_of_another_topic_is_refused(bench: &Workbench<'_>) {
+    write_sql(bench, "INSERT INTO c SELECT lower(v) FROM a;");
+    bench.deploy().assert_success();
+    bench.send("a", "a1");
+    bench.assert_topic("c", "a1");
+    write_sql(bench, "INSERT INTO c SELECT upper(v) FROM a;");
+    bench.deploy().assert_success();
+
+    write_sql(bench, "INSERT INTO c SELECT upper(v) FROM b;");
+    assert_refused(bench, "topic-b");
+    bench
+        .run("sdtd jobs start NAME --fresh --yes")
+        .assert_success();
+    bench.send("a", "a2");
+    bench.send("b", "b1");
+    bench.assert_topic("c", "a1 B1");
+}
+
+fn another_aggregate_is_refused(bench: &Workbench<'_>) {
+    let sql = "CREATE TABLE counts (v STRING, n BIGINT) WITH ('connector' = 'blackhole');\n\
+               INSERT INTO counts SELECT v, MAX(CAST(CHAR_LENGTH(v) AS BIGINT)) AS n FROM a GROUP BY v;";
+    write_sql(bench, sql);
+    bench.deploy().assert_success();
+    write_sql(bench, &sql.replace("MAX", "SUM"));
+    assert_refused(bench, "SUM");
+}
+
+fn state_above_5_mb_is_checkpointed(bench: &Workbench<'_>) {
+    let first_of_each = "SELECT v, ROW_NUMBER() OVER (PARTITION BY v ORDER BY t) AS n FROM a";
+    write_sql(
+        bench,
+        &format!("INSERT INTO b SELECT v FROM ({first_of_each}) WHERE n = 1;"),
+    );
+    bench.deploy().assert_success();
+    bench
+        .run("seq -f %0100g 70000 | sdtd produce NAME-a; sleep 30")
+        .assert_success();
+    assert_eq!(bench.run("sdtd consume NAME-b | wc -l").stdout, "70000\n");
+    bench.wait_for_row(10, |row| row["state"] == "running");
+    bench.run("sdtd jobs stop NAME --yes").assert_success();
+}
+
+fn a_job_writes_to_postgresql_and_stalls_with_it(bench: &Workbench<'_>) {
+    let sql = "CREATE TABLE words (v STRING) WITH ('connector' = 'jdbc', 'url' = '${postgresql.jdbc}', 'table-name' = '${TABLE}', \
+               'username' = '${postgresql.user}', 'password' = '${postgresql.password}');\nINSERT INTO words SELECT v FROM a;";
+    write_sql(bench, sql);
+    bench
+        .run("sdtd plan --offline")
+        .assert_code(2)
+        .assert_contains(&["`jars: [postgresql]`"]);
+    bench.set_job("file: job.sql, jars: [postgresql], env: { TABLE: words }");
+    bench.query("create table words (v text check (v <> 'hang' or pg_sleep(200) is null))");
+    bench.deploy().assert_success();
+    bench.send("a", "one");
+    wait_for("the table has the word", 60, || {
+        let words = bench.query("select v from words");
+        (words == "one\n").then_some(()).ok_or(words)
+    });
+
+    bench.send("a", "hang");
+    bench.wait_for_row(150, |row| row["state"] == "stalled");
+}

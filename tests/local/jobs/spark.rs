@@ -1,0 +1,261 @@
+//! PySpark as tutorials and students write it.
+
+use serde_json::json;
+
+use crate::support::dashboard::wait_for;
+
+use super::workbench::{Workbench, run_cases};
+
+const SPARK: &str = "  spark: { masters: 1, workers: 1, python: true, heap: 1536M }\n";
+const JOB: &str = "file: job.py, args: ['${kafka.bootstrap}']";
+
+/// The beginning of each program. `read` and `write` use the case's topics.
+const PRELUDE: &str = r#"import os, sys, time
+from pyspark.sql import SparkSession, functions as F
+spark = SparkSession.builder.appName("any name").getOrCreate()
+KAFKA = {"kafka.bootstrap.servers": sys.argv[1]}
+def read(topic, **options):
+    return spark.readStream.format("kafka").options(**KAFKA, **options, subscribe="NAME-" + topic).load().selectExpr("string(value)")
+def write(stream, topic):
+    return stream.writeStream.format("kafka").options(**KAFKA, topic="NAME-" + topic)
+"#;
+
+fn write_program(bench: &Workbench<'_>, code: &str) {
+    let end = "spark.streams.awaitAnyTermination()";
+    bench.write("job.py", &format!("{PRELUDE}{code}\n{end}\n"));
+    bench.set_job(JOB);
+}
+
+pub fn no_edit_loses_repeats_or_misroutes_messages() {
+    run_cases(
+        SPARK,
+        &[
+            ("placed", checkpoints_that_the_program_places_survive),
+            ("unnamed", unnamed_queries_keep_their_own_checkpoints),
+            ("topic", a_checkpoint_of_another_topic_is_refused),
+        ],
+    );
+}
+
+fn checkpoints_that_the_program_places_survive(bench: &Workbench<'_>) {
+    let code = r#"
+for topic, path in [("b", "checkpoint/a"), ("c", "/tmp/NAME-%d/checkpoint" % os.getuid()), ("d", "/proc/none/checkpoint")]:
+    write(read("a"), topic).option("checkpointLocation", path).start()"#;
+    write_program(bench, code);
+    bench.deploy().assert_success();
+    bench.send("a", "m1 m2");
+    bench.assert_topic("d", "m1 m2");
+
+    bench.run("sdtd jobs stop NAME --yes").assert_success();
+    bench.run("! test -e /tmp/NAME-$(id -u)").assert_success();
+    bench.send("a", "m3 m4");
+    write_program(bench, &format!("{code} # edited"));
+    bench.deploy().assert_success();
+    bench.send("a", "m5");
+    for topic in ["b", "c", "d"] {
+        bench.assert_topic(topic, "m1 m2 m3 m4 m5");
+    }
+}
+
+fn unnamed_queries_keep_their_own_checkpoints(bench: &Workbench<'_>) {
+    let (first, second) = (
+        "write(read('a'), 'c').start()",
+        "write(read('b'), 'd').start()",
+    );
+    write_program(bench, &format!("{first}\n{second}"));
+    bench.deploy().assert_success();
+    bench.send("a", "a1");
+    bench.send("b", "b1");
+    bench.assert_topic("d", "b1");
+
+    bench.run("sdtd jobs stop NAME --yes").assert_success();
+    bench.send("a", "a2");
+    bench.send("b", "b2");
+    let in_memory = "read('a').writeStream.format('memory').queryName('t').start()";
+    let edited = second.replace("'b')", "'b').select(F.upper('value').alias('value'))");
+    write_program(bench, &format!("{in_memory}\n{edited}\n{first}"));
+    bench.deploy().assert_success();
+    bench.assert_topic("c", "a1 a2");
+    bench.assert_topic("d", "b1 B2");
+}
+
+/// With `failOnDataLoss=false`, Spark itself would go on.
+fn a_checkpoint_of_another_topic_is_refused(bench: &Workbench<'_>) {
+    let code = r#"stream = read("a", failOnDataLoss=False, startingOffsets="earliest")
+write(stream, "c").queryName("copy").start()
+stream.writeStream.format("text").queryName("files").option("checkpointLocation", "state").start("output")"#;
+    write_program(bench, code);
+    bench.deploy().assert_success();
+    bench.send("a", "a1");
+    bench.send("b", "b1");
+    bench.assert_topic("c", "a1");
+
+    write_program(bench, &code.replace("\"a\"", "\"b\""));
+    let texts = ["topic-a", "--fresh", "the previous version goes on"];
+    bench.deploy().assert_code(1).assert_contains(&texts);
+    bench.send("a", "a2");
+    bench.assert_topic("c", "a1 a2");
+
+    bench
+        .run("sdtd jobs start NAME --fresh --yes")
+        .assert_success();
+    bench.assert_topic("c", "a1 a2 b1");
+    // Spark's file sink would skip the batches whose numbers its folder has already.
+    let work = bench.host_path("var/lib/spark/storage/jobs/NAME/work");
+    let read = |folder: &str| bench.run(&format!("cat {}/{folder}/part-* | sort", work.display()));
+    assert_eq!(read("output").stdout, "b1\n");
+    assert_eq!(read("output.before-*").stdout, "a1\na2\n");
+}
+
+pub fn the_state_of_a_job_is_true() {
+    run_cases(
+        SPARK,
+        &[
+            ("caught", a_stream_that_ends_is_not_finished),
+            ("bounded", a_stream_of_what_is_available_finishes),
+            ("stalled", a_batch_that_hangs_is_named_with_its_lag),
+            ("looping", a_loop_of_restarts_names_its_first_cause),
+            ("noisy", the_log_of_a_driver_has_a_limit),
+        ],
+    );
+}
+
+fn a_stream_that_ends_is_not_finished(bench: &Workbench<'_>) {
+    let code = "try:\n    write(read('a').select('valeu'), 'b').queryName('q').start().awaitTermination()\n\
+                except Exception as error:\n    print('ERROR', error)\nsys.exit()";
+    write_program(bench, code);
+    let texts = ["its stream has not finished", "valeu"];
+    bench.deploy().assert_code(1).assert_contains(&texts);
+    bench.run("sdtd status").assert_code(4);
+}
+
+fn a_stream_of_what_is_available_finishes(bench: &Workbench<'_>) {
+    bench.send("a", "m1 m2 m3");
+    let stream = "read('a', startingOffsets='earliest').where('value != \"m2\"')";
+    write_program(
+        bench,
+        &format!("write({stream}, 'b').trigger(availableNow=True).start()"),
+    );
+    bench.deploy().assert_success();
+    let row = bench.wait_for_row(60, |row| row["state"] == "finished");
+    assert_eq!([&row["records_in"], &row["records_out"]], [3, 2]);
+}
+
+fn a_batch_that_hangs_is_named_with_its_lag(bench: &Workbench<'_>) {
+    let code = "def hang(batch, _):\n    time.sleep(3600 * batch.where('value = \"hang\"').count())\n\
+                read('a').writeStream.queryName('q').foreachBatch(hang).start()";
+    write_program(bench, code);
+    bench.deploy().assert_success();
+    bench.send("a", "m1 m2");
+    bench.wait_for_row(30, |row| row["records_in"] == 2 && row["lag"] == 0);
+
+    bench.send("a", "hang");
+    bench.send("a", "m3 m4");
+    let row = bench.wait_for_row(120, |row| row["state"] == "stalled");
+    assert_eq!([&row["lag"], &row["healthy"]], [&json!(3), &json!(false)]);
+    bench
+        .run("sdtd status")
+        .assert_code(4)
+        .assert_contains(&["no progress"]);
+}
+
+fn a_loop_of_restarts_names_its_first_cause(bench: &Workbench<'_>) {
+    let code = "if os.path.exists('failed'):\n    raise OSError('a consequence')\n\
+                def fail(batch, _):\n    if batch.count():\n        open('failed', 'w')\n        raise ValueError('the origin')\n\
+                read('a').writeStream.queryName('q').foreachBatch(fail).start()";
+    write_program(bench, code);
+    bench.deploy().assert_success();
+    bench.send("a", "poison");
+    let has_looped = |row: &serde_json::Value| row["detail"].to_string().contains("restart 3");
+    let row = bench.wait_for_row(150, has_looped);
+    assert_eq!(row["state"], "restarting");
+    assert!(row["error"].to_string().contains("the origin"), "{row}");
+    assert!(row["detail"].to_string().contains("a consequence"), "{row}");
+}
+
+fn the_log_of_a_driver_has_a_limit(bench: &Workbench<'_>) {
+    let code = "for _ in range(40):\n    print(('x' * 999 + '\\n') * 1000)\n    time.sleep(0.1)\n\
+                print('printed all')\nread('a').writeStream.queryName('q').format('console').start()";
+    write_program(bench, code);
+    bench.deploy().assert_success();
+    bench
+        .run("sdtd jobs logs NAME")
+        .assert_contains(&["printed all"]);
+    let work = bench.host_path("var/lib/spark/work");
+    let large = bench.run(&format!("find {} -name 'std*' -size +11M", work.display()));
+    assert_eq!(large.stdout, "");
+}
+
+pub fn a_project_has_requirements_secrets_and_jars() {
+    let services = format!("{SPARK}  postgresql: {{ servers: 1 }}\n");
+    run_cases(&services, &[("project", a_project_writes_to_postgresql)]);
+}
+
+fn a_project_writes_to_postgresql(bench: &Workbench<'_>) {
+    let code = r#"from shouting import shout
+print("connecting with", sys.argv[2])
+PACKAGES = {"spark.jars.packages": "org.postgresql:postgresql:42.2.23,org.apache.spark:spark-sql-kafka-0-10_2.12:3.3.0"}
+login = {"user": os.environ["USER"], "password": sys.argv[2], "driver": "org.postgresql.Driver"}
+words = read("a").select(F.udf(shout)("value").alias("word"))
+words.writeStream.foreachBatch(lambda batch, _: batch.write.jdbc(os.environ["URL"], "words", "append", login)).start().awaitTermination()"#;
+    bench.write("project/src/main.py", &format!("{PRELUDE}{code}"));
+    let shouting = "import os, tabulate\ndef shout(word):\n    return word.upper() + str(len(os.environ['KEY']))\n";
+    bench.write("project/src/shouting.py", shouting);
+    bench.write("project/requirements.txt", "tabulate==0.9.0\n");
+    bench.write("key.txt", "the-first-key");
+    bench
+        .run("sdtd lock-requirements project/requirements.txt")
+        .assert_success();
+
+    let keys = "from: project, file: src/main.py, python: requirements.lock, secrets: { KEY: { file: key.txt } }, \
+                args: ['${kafka.bootstrap}', '${postgresql.password}'], config: { spark.hadoop.example: '${KEY}' }, \
+                env: { URL: '${postgresql.jdbc}', USER: '${postgresql.user}' }";
+    bench.set_job(keys);
+    bench
+        .run("sdtd plan --offline")
+        .assert_code(2)
+        .assert_contains(&["`jars: [postgresql]`"]);
+    bench.set_job(&format!("{keys}, jars: [postgresql]"));
+    bench.deploy().assert_success();
+    bench.run("sdtd plan --check").assert_success();
+    let assert_words = |expected: &str| {
+        wait_for("the table has the words", 60, || {
+            let words = bench.query("select word from words order by 1");
+            (words == expected).then_some(()).ok_or(words)
+        });
+    };
+    bench.send("a", "one");
+    assert_words("ONE13\n");
+
+    // Neither the driver's page nor a file outside the configuration has a secret.
+    let search = r#"password=$(sdtd secret postgresql database_password)
+        cd local/tried/n1/var
+        get() { curl -sfL --noproxy '*' "$(sed -n 's/^servers=\([0-9.]*\).*/\1/p' ../etc/spark/tools/values.properties):4040/api/v1/$1"; }
+        get "applications/$(get applications | grep -o 'app-[0-9-]*')/environment" >lib/spark/page
+        grep -q spark.hadoop.example lib/spark/page || echo no page
+        grep -rlaF -e the-first-key -e "$password" lib/spark log/spark"#;
+    assert_eq!(bench.run(search).stdout, "");
+
+    bench.write("key.txt", "the-second-key");
+    let deploy = bench.deploy().assert_success();
+    assert!(
+        !deploy
+            .assert_contains(&["secrets changed"])
+            .stdout
+            .contains("Python requirements")
+    );
+    bench.send("a", "two");
+    assert_words("ONE13\nTWO14\n");
+
+    // The previous version needs the libraries that this one has dropped.
+    bench.write("project/src/main.py", "import tabulate");
+    bench.set_job(&keys.replace("python: requirements.lock, ", ""));
+    let texts = [
+        "ModuleNotFoundError",
+        "`python:`",
+        "the previous version goes on",
+    ];
+    bench.deploy().assert_code(1).assert_contains(&texts);
+    bench.send("a", "zoo");
+    assert_words("ONE13\nTWO14\nZOO14\n");
+}

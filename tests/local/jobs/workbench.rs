@@ -1,0 +1,128 @@
+//! A local host with Kafka and an engine, on which several cases try their jobs one after another.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::local::{DestroyOnDrop, address, cluster_index};
+use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
+use crate::support::dashboard::wait_for;
+use crate::support::harness::report_progress;
+
+/// A case with its name, which is also that of its job.
+pub type JobCase = (&'static str, fn(&Workbench<'_>));
+
+/// The cluster, as one case sees it. The topics `NAME-a` to `NAME-d` are the case's own.
+pub struct Workbench<'a> {
+    pub cli: &'a Cli,
+    pub job: &'static str,
+    inventory_start: &'a str,
+}
+
+/// Deploys these services beside Kafka, and runs all cases, also after one has failed.
+/// `SDTD_CASE` selects those whose names contain its value.
+pub fn run_cases(services: &str, cases: &[JobCase]) {
+    let cli = Cli::new();
+    let address = address(20 + 3 * cluster_index(&cli), 0);
+    let mut start = format!(
+        "cluster: tried\nhosts:\n  n1: {{ connection: local, address: {address}, memory: 8G }}\n\
+         services:\n  kafka: {{ mode: kraft, combined: true, brokers: 1, heap: 256M }}\n{services}topics:\n"
+    );
+    for (name, _) in cases {
+        start.extend(["a", "b", "c", "d"].map(|topic| format!("  {name}-{topic}: {{}}\n")));
+    }
+    let _cluster = DestroyOnDrop(&cli, cli.write_inventory(&start));
+    run_with_timeout(&mut cli.sdtd(&["deploy", "--yes"]), 900).assert_success();
+
+    let filter = std::env::var("SDTD_CASE").unwrap_or_default();
+    let mut failed: Vec<&str> = Vec::new();
+    for (job, case) in cases.iter().filter(|(name, _)| name.contains(&filter)) {
+        let bench = Workbench {
+            cli: &cli,
+            job,
+            inventory_start: &start,
+        };
+        let result = catch_unwind(AssertUnwindSafe(|| case(&bench)));
+        let cause = result
+            .as_ref()
+            .err()
+            .map(|panic| panic.downcast_ref::<String>());
+        report_progress(&match cause {
+            None => format!("{job}: holds"),
+            Some(cause) => format!("{job}: fails: {}", cause.map_or("", String::as_str)),
+        });
+        failed.extend(result.is_err().then_some(*job));
+    }
+    assert!(failed.is_empty(), "{failed:?}");
+}
+
+impl Workbench<'_> {
+    /// Writes a file, with the job's name for each `NAME`.
+    pub fn write(&self, file: &str, text: &str) {
+        self.cli.write(file, &text.replace("NAME", self.job));
+    }
+
+    /// Makes a job with these keys the inventory's only one.
+    pub fn set_job(&self, keys: &str) {
+        let job = format!("jobs:\n  NAME: {{ ready_within: 150s, {keys} }}\n");
+        self.write("inventory.yaml", &(self.inventory_start.to_owned() + &job));
+    }
+
+    /// Runs a shell command, with the job's name for each `NAME`.
+    pub fn run(&self, script: &str) -> CommandOutput {
+        run_with_timeout(&mut self.cli.shell(&script.replace("NAME", self.job)), 600)
+    }
+
+    pub fn deploy(&self) -> CommandOutput {
+        self.run("sdtd deploy --yes")
+    }
+
+    /// Sends these words as messages to one of the case's topics.
+    pub fn send(&self, topic: &str, messages: &str) {
+        let script = format!("printf '%s\\n' {messages} | sdtd produce NAME-{topic}");
+        self.run(&script).assert_success();
+    }
+
+    /// Waits until one of the case's topics has the last of these words, and compares all.
+    pub fn assert_topic(&self, topic: &str, expected: &str) {
+        let last = expected.rsplit(' ').next().unwrap();
+        let found = wait_for(&format!("{topic} has {last}"), 60, || {
+            let text = self.run(&format!("sdtd consume NAME-{topic}")).stdout;
+            let words: Vec<&str> = text.split_whitespace().collect();
+            if words.contains(&last) {
+                Ok(words.join(" "))
+            } else {
+                Err(text)
+            }
+        });
+        assert_eq!(found, expected);
+    }
+
+    /// Waits until the job's row in `sdtd jobs list` meets a condition, and returns the row.
+    pub fn wait_for_row(&self, seconds: u64, holds: impl Fn(&Value) -> bool) -> Value {
+        wait_for("the job's row is as expected", seconds, || {
+            let list = self.run("sleep 2; sdtd jobs list --json").stdout;
+            let list: Value = serde_json::from_str(&list).unwrap();
+            let mut rows = list["jobs"].as_array().unwrap().iter();
+            let row = rows.find(|row| row["job"] == self.job).unwrap();
+            holds(row).then(|| row.clone()).ok_or(row.to_string())
+        })
+    }
+
+    /// Returns the path on this machine of a path on the host.
+    pub fn host_path(&self, path: &str) -> PathBuf {
+        self.cli
+            .path("local/tried/n1")
+            .join(path.replace("NAME", self.job))
+    }
+
+    /// Returns the rows that PostgreSQL has for a query.
+    pub fn query(&self, sql: &str) -> String {
+        let address = address(20 + 3 * cluster_index(self.cli), 0);
+        let psql = format!(
+            "PGPASSWORD=$(sdtd secret postgresql database_password) psql -h {address} -U app -At -c \"{sql}\" app"
+        );
+        self.run(&psql).stdout
+    }
+}
