@@ -29,7 +29,7 @@ def test_the_copy_of_the_dags_follows_each_deploy(tmp_path: Path, monkeypatch: p
 
 def test_the_database_url_escapes_the_password_and_lists_all_servers() -> None:
     database = {"user": "airflow", "password": "a/b@c", "dbname": "airflow", "host": "pi1,pi2"}
-    host = {"data": "/data", "libraries": "/lib", "tmp": "/tmp"}
+    host = {"data": "/data", "libraries": "/lib", "requirements": "", "tmp": "/tmp"}
     environment = build_environment({"database": database, "config": {}, "secret_key": "k", "connection": {}, "load_balancer": "", **host})
     assert environment["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"] == "postgresql+psycopg://airflow:a%2Fb%40c@/airflow?host=pi1,pi2"
     assert environment["AIRFLOW__API__SECRET_KEY"] != environment["AIRFLOW__API_AUTH__JWT_SECRET"]

@@ -177,10 +177,10 @@ public final class FlinkAgent extends JobAgent {
         long checkpointMs = checkpoints.at("/latest/completed/trigger_timestamp").asLong();
         var failures = new ArrayList<JsonNode>();
         fetchFailures(run).forEach(failures::add);
-        // Batch jobs write no checkpoints.
-        failures.removeIf(failure -> checkpoints.isMissingNode() || failure.path("timestamp").asLong() < checkpointMs);
+        failures.removeIf(failure -> failure.path("timestamp").asLong() < checkpointMs);
 
         boolean hasTasks = job.path("state").asText().equals("RUNNING") && job.at("/status-counts/RUNNING").asInt() > 0;
+        // Batch jobs write no checkpoints.
         if (hasTasks && (checkpoints.isMissingNode() || checkpointMs > 0 && failures.isEmpty())) {
             int completed = checkpoints.at("/counts/completed").asInt();
             status.state = "running";

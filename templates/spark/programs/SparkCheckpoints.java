@@ -65,6 +65,12 @@ final class SparkCheckpoints {
         var files = given.getFileSystem(config);
         var path = files.makeQualified(given);
         var name = path.toUri().getPath();
+        // Spark 3.5 has resolved a relative path already, against the home folder that all jobs share.
+        var home = files.getHomeDirectory().toUri().getPath() + "/";
+        if (files.getScheme().equals("hdfs") && name.startsWith(home) && !files.exists(new Path(path, "metadata"))) {
+            return files.makeQualified(new Path(name.substring(home.length())));
+        }
+
         boolean isLocal = files.getScheme().equals("file");
         boolean isInStorage = isLocal == storage.isLocal() && name.startsWith(new Path(run.folder).getParent().getParent().toUri().getPath() + "/");
         if (isInStorage || !isLocal && !name.startsWith("/tmp/") && canCreate(path, config)) {

@@ -14,6 +14,8 @@ import org.apache.spark.sql.streaming.StreamingQueryProgress;
 public final class SparkProgress extends SparkListener {
     /** How long a program without streaming queries must have lasted to count as running. */
     private static final long BATCH_RUNNING_AFTER_MS = 30_000;
+    /** The same for a file with streaming code, which may load tables before it starts its queries. */
+    private static final long MAX_PREPARATION_MS = 180_000;
     /** How long a batch may go without a finished task. */
     private static final long STALLED_AFTER_MS = 60_000;
 
@@ -120,7 +122,7 @@ public final class SparkProgress extends SparkListener {
     /** Whether a program that has lasted this long does its work. */
     static boolean isRunning(long uptimeMs) {
         if (queries.isEmpty()) {
-            return !isStream() && uptimeMs > BATCH_RUNNING_AFTER_MS && (hasExecutor || applicationId.isEmpty());
+            return !isStream() && uptimeMs > (mentionsStream ? MAX_PREPARATION_MS : BATCH_RUNNING_AFTER_MS) && (hasExecutor || applicationId.isEmpty());
         }
         return hasExecutor && queries.values().stream().allMatch(query -> query.isUp || !query.handle.isActive()) && !listActiveIds().isEmpty();
     }

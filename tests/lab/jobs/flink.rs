@@ -87,7 +87,7 @@ pub fn a_job_writes_exactly_once_through_faults(lab: &mut Lab) {
     cluster.remove_job_and_destroy(lab, "/savepoint-");
 }
 
-/// The JDBC connector and its driver are fetched as `docs/services/flink.md` shows it.
+/// The JDBC connector and its driver come as a folder of jars.
 pub fn a_job_writes_to_postgresql_with_its_own_jars(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();

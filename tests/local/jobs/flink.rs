@@ -30,6 +30,7 @@ pub fn state_is_restored_only_where_it_fits_and_is_reported() {
         &[
             ("swapped", swapped_statements_are_refused),
             ("topic", a_table_of_another_topic_is_refused),
+            ("jar", a_jar_that_gets_another_topic_is_refused),
             ("grouped", another_aggregate_is_refused),
             ("large", state_above_5_mb_is_checkpointed),
             ("database", a_job_writes_to_postgresql_and_stalls_with_it),
@@ -75,6 +76,31 @@ fn a_table_of_another_topic_is_refused(bench: &Workbench<'_>) {
     bench.send("a", "a2");
     bench.send("b", "b1");
     bench.assert_topic("c", "a1 B1");
+}
+
+const PRINT_JAVA: &str = r#"public class Print {
+    public static void main(String[] arguments) throws Exception {
+        var source = org.apache.flink.connector.kafka.source.KafkaSource.<String>builder().setBootstrapServers(arguments[0]).setTopics(arguments[1])
+            .setValueOnlyDeserializer(new org.apache.flink.api.common.serialization.SimpleStringSchema()).build();
+        var flink = org.apache.flink.streaming.api.environment.StreamExecutionEnvironment.getExecutionEnvironment();
+        flink.fromSource(source, org.apache.flink.api.common.eventtime.WatermarkStrategy.noWatermarks(), "words").uid("words").print();
+        flink.execute();
+    }
+}"#;
+
+fn a_jar_that_gets_another_topic_is_refused(bench: &Workbench<'_>) {
+    bench.write("Print.java", PRINT_JAVA);
+    let build = "javac -proc:none -cp 'local/tried/n1/opt/flink/lib/*' -d classes Print.java
+        jar cfe print.jar Print -C classes .";
+    bench.run(build).assert_success();
+    let keys = "file: print.jar, args: ['${kafka.bootstrap}', '${TOPIC}'], env: { TOPIC: NAME-a }";
+    bench.set_job(keys);
+    bench.deploy().assert_success();
+    bench.send("a", "a1");
+    bench.wait_for_row(30, |row| row["records_in"] == 1 && row["records_out"] == 1);
+
+    bench.set_job(&keys.replace("NAME-a", "NAME-b"));
+    assert_refused(bench, "jar-b");
 }
 
 fn another_aggregate_is_refused(bench: &Workbench<'_>) {

@@ -21,7 +21,7 @@ pub struct Workbench<'a> {
 }
 
 /// Deploys these services beside Kafka, and runs all cases, also after one has failed.
-/// `SDTD_CASE` selects those whose names contain its value.
+/// `SDTD_CASE` selects some by their names, with commas between them.
 pub fn run_cases(services: &str, cases: &[JobCase]) {
     let cli = Cli::new();
     let address = address(20 + 3 * cluster_index(&cli), 0);
@@ -37,7 +37,10 @@ pub fn run_cases(services: &str, cases: &[JobCase]) {
 
     let filter = std::env::var("SDTD_CASE").unwrap_or_default();
     let mut failed: Vec<&str> = Vec::new();
-    for (job, case) in cases.iter().filter(|(name, _)| name.contains(&filter)) {
+    for (job, case) in cases
+        .iter()
+        .filter(|(name, _)| filter.split(',').any(|part| name.contains(part)))
+    {
         let bench = Workbench {
             cli: &cli,
             job,
