@@ -57,6 +57,8 @@ pub fn run_cases(services: &str, cases: &[JobCase]) {
         });
         failed.extend(result.is_err().then_some(*job));
     }
+    // A case may leave an invalid inventory, with which the cluster could not be destroyed.
+    cli.write_inventory(&start);
     assert!(failed.is_empty(), "{failed:?}");
 }
 
