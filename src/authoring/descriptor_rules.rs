@@ -528,14 +528,26 @@ fn value_error(span: SourceSpan, cause: impl Into<String>, help: &str) -> Findin
     Finding::error(ErrorCode::DescriptorKeyInvalid, span, cause).with_help(help)
 }
 
+/// Returns the paths of the lock files of the libraries that jobs can name in `jars`.
+fn library_locks(descriptor: &ServiceDescriptor) -> impl Iterator<Item = &str> {
+    let libraries = descriptor
+        .jobs
+        .iter()
+        .flat_map(|jobs| jobs.libraries.values());
+    libraries.map(|library| library.lock.as_str())
+}
+
 /// Reports the first malformed line of each lock file of jars, also of versions that no case has.
 pub(super) fn check_jar_locks(check: &mut FolderCheck<'_>) {
     let folder = check.folder;
     let packages = folder.descriptor.package.iter();
-    for source in packages.flat_map(|package| &package.sources) {
-        let PackageSourceSpec::Maven { lock, .. } = source else {
-            continue;
-        };
+    let package_locks = packages
+        .flat_map(|package| &package.sources)
+        .filter_map(|source| match source {
+            PackageSourceSpec::Maven { lock, .. } => Some(lock.as_str()),
+            _ => None,
+        });
+    for lock in package_locks.chain(library_locks(&folder.descriptor)) {
         let beginning = lock.split('{').next().unwrap_or_default();
         let ending = lock.rsplit('}').next().unwrap_or_default();
 
@@ -577,6 +589,8 @@ pub(super) fn report_unused_files(check: &mut FolderCheck<'_>) {
             exempt.extend(path.split('{').next());
         }
     }
+    // NAME.roots is the source of NAME.lock.
+    exempt.extend(library_locks(&folder.descriptor).filter_map(|lock| lock.strip_suffix("lock")));
 
     let mut files: Vec<(&str, &str)> = folder.text_files().collect();
     files.retain(|(path, _)| {

@@ -181,7 +181,7 @@ roles:
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
     init:
-      - { name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }
+      - { name: hdfs-folders, hook: hooks/hdfs-folders.sh, instances: first, within: 900, when: { storage: hdfs } }
       - { name: sync-state, hook: hooks/sync-state.sh, when: { storage: local } }
     run: &run
       before_start: [/bin/sh, "{{ paths.config }}/{{ instance.role }}/prepare.sh"]

@@ -69,7 +69,6 @@ fn a_malformed_lock_file_is_found_at_its_line() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn correct_services_have_no_findings() {
     let cli = cli_with_store();
     crate::support::pages::write_service_guide_files(&cli.path(""));

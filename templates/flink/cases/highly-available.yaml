@@ -10,4 +10,4 @@ inventory: |
     flink: { jobmanagers: [a, b], slots: 3 }
 expect:
   taskmanager/config.yaml: ['taskmanager.numberOfTaskSlots: "3"']
-  references.properties: ["kafka.bootstrap=10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"]
+  values.properties: ["servers=10.0.0.1:8081 10.0.0.2:8081"]
