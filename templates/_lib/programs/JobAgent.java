@@ -121,6 +121,8 @@ abstract class JobAgent {
                 pruneFiles(run);
                 return null;
             case "check":
+                // Versions that are refused one after another must not add up.
+                deleteFilesExcept(run, new JobRun(run.job, JSON.readTree(String.valueOf(storage.readText(record))).path("run")));
                 if (run.from != null && !storage.files.exists(new Path(run.from))) {
                     throw new Refusal(run.from + " does not exist");
                 }
@@ -173,10 +175,16 @@ abstract class JobAgent {
 
     /** Deletes the files of other versions, and all but the latest of their states and runs. */
     private void pruneFiles(JobRun run) throws IOException {
-        var needed = String.join(" ", run.id, String.valueOf(run.from), String.valueOf(run.discards), run.file.getName(), String.valueOf(run.archive));
-        deleteOldest(run.folder + "/files/*", 0, needed::contains);
+        deleteFilesExcept(run);
+        var needed = String.join(" ", run.id, String.valueOf(run.from), String.valueOf(run.discards));
         deleteOldest(run.folder + "/state/*", KEPT_VERSIONS, needed::contains);
         deleteOldest(run.folder + "/runs/*", KEPT_VERSIONS, run.id::equals);
+    }
+
+    /** Deletes a job's programs and archives, except those of these runs. */
+    private void deleteFilesExcept(JobRun... runs) throws IOException {
+        var needed = Arrays.stream(runs).map(run -> run.file + " " + run.archive).collect(Collectors.joining(" "));
+        deleteOldest(runs[0].folder + "/files/*", 0, needed::contains);
     }
 
     /** Deletes the files and folders that match a pattern, except those whose names are needed and the latest `keptCount` others. */

@@ -33,6 +33,7 @@ pub fn no_edit_loses_repeats_or_misroutes_messages() {
             ("placed", checkpoints_that_the_program_places_survive),
             ("unnamed", unnamed_queries_keep_their_own_checkpoints),
             ("topic", a_checkpoint_of_another_topic_is_refused),
+            ("failed", failed_versions_leave_neither_state_nor_files),
         ],
     );
 }
@@ -105,6 +106,29 @@ stream.writeStream.format("text").queryName("files").option("checkpointLocation"
     let read = |folder: &str| bench.run(&format!("cat {}/{folder}/part-* | sort", work.display()));
     assert_eq!(read("output").stdout, "b1\n");
     assert_eq!(read("output.before-*").stdout, "a1\na2\n");
+}
+
+fn failed_versions_leave_neither_state_nor_files(bench: &Workbench<'_>) {
+    bench.send("a", "a1");
+    bench.send("b", "b1");
+    let failing = "read('a', startingOffsets='earliest').writeStream.queryName('q').foreachBatch(lambda *_: 1 / 0).start()";
+    write_program(bench, failing);
+    let texts = ["ZeroDivisionError"];
+    bench.deploy().assert_code(1).assert_contains(&texts);
+
+    let corrected = "write(read('b', startingOffsets='earliest'), 'c').queryName('q').start()";
+    write_program(bench, corrected);
+    bench.deploy().assert_success();
+    bench.assert_topic("c", "b1");
+
+    for mistake in ["(", "["] {
+        write_program(bench, &format!("{corrected}{mistake}"));
+        let texts = ["SyntaxError"];
+        bench.deploy().assert_code(1).assert_contains(&texts);
+    }
+    let files = bench.host_path("var/lib/spark/storage/jobs/NAME/files");
+    let count = bench.run(&format!("ls {} | wc -l", files.display()));
+    assert_eq!(count.stdout, "2\n", "the running and the latest version");
 }
 
 pub fn the_state_of_a_job_is_true() {
