@@ -91,10 +91,12 @@ pub fn a_job_writes_exactly_once_through_faults(lab: &mut Lab) {
 pub fn a_job_writes_to_postgresql_with_its_own_jars(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let documented = include_str!("../../../docs/services/flink.md").split("```sh\n");
-    let fetch = documented.filter_map(|block| block.split("```").next());
-    let fetch = String::from_iter(fetch.filter(|block| block.contains("dependency:copy")));
-    run_with_timeout(&mut cli.shell(&fetch), 600).assert_success();
+    let lock = include_str!("../../../templates/flink/libraries/postgresql.lock");
+    cli.write("wanted.lock", lock);
+    let fetch = "for jar in $(awk '!/^#/ { print $1 }' wanted.lock); do
+        mvn -q dependency:copy -Dartifact=$jar -DoutputDirectory=jars
+    done";
+    run_with_timeout(&mut cli.shell(fetch), 600).assert_success();
 
     cli.write("table.sql", "create table numbers (n int primary key);");
     cli.write(
