@@ -34,7 +34,7 @@ pub fn read_record_batch(input: &[u8]) {
     let mut batch = offset.to_vec();
     batch.put_u32(u32::try_from(checked.len() + 9).unwrap_or_default());
     batch.put_slice(&[0, 0, 0, 0, 2]);
-    batch.put_u32(crc32c::crc32c(checked));
+    batch.put_u32(crc_fast::crc32_iscsi(checked));
     batch.put_slice(checked);
     drop(BatchReader::new(0, batch.into(), Vec::new()).read_batch());
 }

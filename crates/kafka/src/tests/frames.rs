@@ -5,7 +5,7 @@ use std::time::Duration;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsResponse, DeleteTopicsRequest, DescribeQuorumRequest, MetadataRequest,
-    MetadataResponse, TopicName,
+    MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -133,6 +133,30 @@ async fn an_answer_cut_off_anywhere_is_an_error() {
             "{cut}: {answer:?}"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_array_length_beyond_the_frame_is_an_error() {
+    let fake = broker(|asked| {
+        // The correlation ID, tagged fields and throttle time, then the number of brokers as a varint.
+        let header = &asked.answer(&metadata())[4..13];
+        Some(framed(&[header, b"\xff\xff\xff\xff\x0f"].concat()))
+    });
+    let mut connection = fake.connect().await.unwrap();
+    let response = connection.send(&MetadataRequest::default(), SOON).await;
+    assert!(matches!(response, Err(BrokerError::Malformed { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn offset_requests_use_no_version_that_names_topics_by_id() {
+    let offered = [(ApiKey::OffsetCommit, 10), (ApiKey::OffsetFetch, 10)];
+    let fake = Fake::new(move |asked| Some(asked.answer(&offers(&offered))));
+    let connection = fake.connect().await.unwrap();
+    let versions = [
+        connection.common_version::<OffsetCommitRequest>(i16::MAX),
+        connection.common_version::<OffsetFetchRequest>(i16::MAX),
+    ];
+    assert_eq!(versions, [Some(9); 2]);
 }
 
 #[tokio::test(start_paused = true)]

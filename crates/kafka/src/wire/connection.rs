@@ -127,10 +127,10 @@ impl BrokerConnection {
     }
 
     /// Returns the highest version of a request, up to `cap`, that both sides support.
-    pub fn common_version<R: Request>(&self, cap: i16) -> Option<i16> {
+    pub fn common_version<R: KafkaRequest>(&self, cap: i16) -> Option<i16> {
         let known = VersionRange {
             min: R::VERSIONS.min,
-            max: R::VERSIONS.max.min(cap),
+            max: R::MAX_VERSION.min(cap),
         };
         let common = self.offered.get(&R::KEY)?.intersect(&known);
         (!common.is_empty()).then_some(common.max)

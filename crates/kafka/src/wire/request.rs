@@ -8,6 +8,10 @@ pub type ReportedError<'a> = (i16, Option<&'a str>);
 
 /// A request that sdtd sends. A new one needs a line in the table below.
 pub trait KafkaRequest: Request {
+    /// The highest version that sdtd is written for. A later one may need other fields: version 10
+    /// of `OffsetCommit` names topics only by ID (KIP-848).
+    const MAX_VERSION: i16;
+
     /// Lists the errors in all parts of a response, for the debug log.
     fn list_errors(response: &Self::Response) -> Vec<ReportedError<'_>>;
 }
@@ -33,8 +37,10 @@ macro_rules! add_errors {
 }
 
 macro_rules! kafka_requests {
-    ($($request:ident: $([$($place:tt)+])+;)+) => {$(
+    ($($request:ident up to $version:literal: $([$($place:tt)+])+;)+) => {$(
         impl KafkaRequest for messages::$request {
+            const MAX_VERSION: i16 = $version;
+
             fn list_errors(response: &Self::Response) -> Vec<ReportedError<'_>> {
                 let mut errors = Vec::new();
                 $(add_errors!(errors, response, $($place)+);)+
@@ -45,47 +51,47 @@ macro_rules! kafka_requests {
 }
 
 kafka_requests! {
-    AddRaftVoterRequest: [message];
-    AlterPartitionReassignmentsRequest: [message] [responses.partitions.message];
-    AlterUserScramCredentialsRequest: [results.message];
-    ApiVersionsRequest: [code];
-    ConsumerGroupDescribeRequest: [groups.message];
-    ControllerRegistrationRequest: [message];
-    CreateAclsRequest: [results.message];
-    CreatePartitionsRequest: [results.message];
-    CreateTopicsRequest: [topics.message];
-    DeleteAclsRequest: [filter_results.message] [filter_results.matching_acls.message];
-    DeleteGroupsRequest: [results.code];
-    DeleteTopicsRequest: [responses.message];
-    DescribeAclsRequest: [message];
-    DescribeClusterRequest: [message];
-    DescribeConfigsRequest: [results.message];
-    DescribeGroupsRequest: [groups.message];
-    DescribeLogDirsRequest: [code] [results.code];
-    DescribeQuorumRequest: [message] [topics.partitions.message];
-    DescribeUserScramCredentialsRequest: [message] [results.message];
-    ElectLeadersRequest: [code] [replica_election_results.partition_result.message];
-    FetchRequest: [code] [responses.partitions.code];
-    FindCoordinatorRequest: [message];
-    HeartbeatRequest: [code];
-    IncrementalAlterConfigsRequest: [responses.message];
-    InitProducerIdRequest: [code];
-    JoinGroupRequest: [code];
-    LeaveGroupRequest: [code];
-    ListGroupsRequest: [code];
-    ListOffsetsRequest: [topics.partitions.code];
-    ListPartitionReassignmentsRequest: [message];
-    MetadataRequest: [code] [topics.code] [topics.partitions.code];
-    OffsetCommitRequest: [topics.partitions.code];
-    OffsetFetchRequest: [code] [topics.partitions.code] [groups.code] [groups.topics.partitions.code];
-    ProduceRequest: [responses.partition_responses.message];
-    RemoveRaftVoterRequest: [message];
-    SaslAuthenticateRequest: [message];
-    SaslHandshakeRequest: [code];
-    SyncGroupRequest: [code];
-    UnregisterBrokerRequest: [message];
-    UpdateFeaturesRequest: [message] [results.message];
-    UpdateRaftVoterRequest: [code];
+    AddRaftVoterRequest up to 0: [message];
+    AlterPartitionReassignmentsRequest up to 1: [message] [responses.partitions.message];
+    AlterUserScramCredentialsRequest up to 0: [results.message];
+    ApiVersionsRequest up to 4: [code];
+    ConsumerGroupDescribeRequest up to 1: [groups.message];
+    ControllerRegistrationRequest up to 0: [message];
+    CreateAclsRequest up to 3: [results.message];
+    CreatePartitionsRequest up to 3: [results.message];
+    CreateTopicsRequest up to 7: [topics.message];
+    DeleteAclsRequest up to 3: [filter_results.message] [filter_results.matching_acls.message];
+    DeleteGroupsRequest up to 2: [results.code];
+    DeleteTopicsRequest up to 6: [responses.message];
+    DescribeAclsRequest up to 3: [message];
+    DescribeClusterRequest up to 2: [message];
+    DescribeConfigsRequest up to 4: [results.message];
+    DescribeGroupsRequest up to 6: [groups.message];
+    DescribeLogDirsRequest up to 4: [code] [results.code];
+    DescribeQuorumRequest up to 2: [message] [topics.partitions.message];
+    DescribeUserScramCredentialsRequest up to 0: [message] [results.message];
+    ElectLeadersRequest up to 2: [code] [replica_election_results.partition_result.message];
+    FetchRequest up to 18: [code] [responses.partitions.code];
+    FindCoordinatorRequest up to 6: [message];
+    HeartbeatRequest up to 4: [code];
+    IncrementalAlterConfigsRequest up to 1: [responses.message];
+    InitProducerIdRequest up to 5: [code];
+    JoinGroupRequest up to 9: [code];
+    LeaveGroupRequest up to 5: [code];
+    ListGroupsRequest up to 5: [code];
+    ListOffsetsRequest up to 10: [topics.partitions.code];
+    ListPartitionReassignmentsRequest up to 0: [message];
+    MetadataRequest up to 13: [code] [topics.code] [topics.partitions.code];
+    OffsetCommitRequest up to 9: [topics.partitions.code];
+    OffsetFetchRequest up to 9: [code] [topics.partitions.code] [groups.code] [groups.topics.partitions.code];
+    ProduceRequest up to 13: [responses.partition_responses.message];
+    RemoveRaftVoterRequest up to 0: [message];
+    SaslAuthenticateRequest up to 2: [message];
+    SaslHandshakeRequest up to 1: [code];
+    SyncGroupRequest up to 5: [code];
+    UnregisterBrokerRequest up to 0: [message];
+    UpdateFeaturesRequest up to 2: [message] [results.message];
+    UpdateRaftVoterRequest up to 0: [code];
 }
 
 /// The requests that producers, consumers and the collector repeat for as long as they run.
