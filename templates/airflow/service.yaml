@@ -83,7 +83,7 @@ roles:
       # At the first request of a task, the server builds the routes of that API and answers nobody
       # meanwhile: for minutes on a busy board. So that request is ours.
       - { http: { port: http, path: /execution/health, pattern: healthy } }
-      - &answers { http: { port: http, path: /api/v2/monitor/health, pattern: '"metadatabase":\{"status":"healthy"' } }
+      - &answers { http: { port: http, path: /api/v2/monitor/health, pattern: '"metadatabase":\{"status":"healthy"', otherwise: Airflow does not reach its database } }
     restart: { before: [{ others: *answers }], unhealthy_first: { healthy: &api_ready [*answers] } }
     hidden_log_lines: ['path=/api/v2/(monitor/health|version)']
     status:

@@ -51,6 +51,10 @@ refuses:
     because: "a keyspace would have {{ value }} replicas by default, but the number of servers is {{ limit }}"
     help: "write `{{ key }}: {{ limit }}`, or remove it: sdtd chooses a value that fits the number of servers"
 warns:
+  - keys: [incremental_backups, snapshot_before_compaction]
+    if: value == true
+    because: "with `{{ key }}`, Cassandra keeps a copy of each of its files and never deletes it, which fills the disk"
+    help: "remove `{{ key }}`; `sdtd backup` does not need it"
   - keys: [auto_repair.enabled]
     if: value == false
     because: "deleted rows can come back if a server misses their deletion and is not repaired within `gc_grace_seconds` (10 days)"

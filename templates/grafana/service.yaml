@@ -104,7 +104,7 @@ roles:
       env: { TMPDIR: "{{ paths.tmp }}" }
       # The first server creates the tables, and the others wait for it.
       ready_within: 300
-    ready: &healthy [{ http: { port: http, path: /api/health, pattern: '"database": *"ok"' } }]
+    ready: &healthy [{ http: { port: http, path: /api/health, pattern: '"database": *"ok"', otherwise: Grafana does not reach its database } }]
     restart: { before: [{ others: *answers }], unhealthy_first: { healthy: [*answers] }, within: 300 }
     scale: { option: grafana-servers }
     status:

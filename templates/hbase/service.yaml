@@ -189,7 +189,7 @@ roles:
     ready:
       - { tcp: region }
       - &serves { http: { port: region-http, path: "/jmx?qry=Hadoop:service=HBase,name=RegionServer,sub=Server", pattern: '"regionCount" ?: ?(\d+)' } }
-      - any_of_role: { role: master, probe: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"masterFinishedInitializationTime" ?: ?([1-9]\d*)' } } }
+      - any_of_role: { role: master, probe: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"masterFinishedInitializationTime" ?: ?([1-9]\d*)', otherwise: the master is still initializing } } }
     restart:
       before: [{ others: *serves }]
       drain: { before_stop: hooks/drain.sh, after_start: hooks/fill.sh, before_removal: hooks/leave.sh, within: 600 }

@@ -131,7 +131,7 @@ roles:
       - &web-data { template: files/index.html.j2, path: "{{ paths.config }}/webapps/datanode/index.html", on_change: nothing }
       - &web-journal { template: files/index.html.j2, path: "{{ paths.config }}/webapps/journal/index.html", on_change: nothing }
       - &client-core { template: files/core-site.xml.j2, path: "{{ paths.config }}/client/core-site.xml", on_change: nothing }
-      - &client-site { template: files/client-site.xml.j2, path: "{{ paths.config }}/client/hdfs-site.xml", on_change: nothing }
+      - &client-site { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/client/hdfs-site.xml", on_change: nothing }
       - &client-log { template: files/client-log4j.properties.j2, path: "{{ paths.config }}/client/log4j.properties", on_change: nothing }
       - &client-run { template: files/run.sh.j2, path: "{{ paths.config }}/client/run.sh", on_change: nothing }
     init: [{ name: refill, hook: hooks/refill.sh, within: 600 }]
@@ -214,14 +214,21 @@ roles:
       before:
         # The other one must be able to take over; it leaves its safe mode once it knows where all data are.
         - others: *state
-        - others: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState", pattern: '"FSState" : "(Operational)"' } }
+        - others: &operational
+            http:
+              port: names-http
+              path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState"
+              pattern: '"FSState" : "(Operational)"'
+              otherwise: >-
+                the NameNode is in safe mode, and takes no writes. That ends once the DataNodes have reported their blocks;
+                `hdfs dfsadmin -safemode leave` ends one that was entered by hand, or for a full disk
       drain: { before_stop: hooks/upgrade.sh, after_start: hooks/upgrade.sh, within: 900 }
       within: 600
     lifecycle: { primary_standby: { primary: *active } }
     status:
       role: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(\w+)"' } }
       version: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo", pattern: '"SoftwareVersion" : "([\d.]+)"' } }
-      health: [{ http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState", pattern: '"FSState" : "(Operational)"' } }]
+      health: [*operational]
     metrics:
       - probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem" } }
         gauges:
@@ -279,12 +286,12 @@ roles:
       before_removal: [{ exec: { hook: hooks/copied.sh, within: 120 } }]
     ready:
       - { tcp: blocks }
-      - &registered { http: { port: blocks-http, path: "/jmx?qry=Hadoop:service=DataNode,name=DataNodeInfo", pattern: '(RUNNING)' } }
+      - &registered { http: { port: blocks-http, path: "/jmx?qry=Hadoop:service=DataNode,name=DataNodeInfo", pattern: '(RUNNING)', otherwise: the DataNode has not registered with a NameNode } }
       # Not before the NameNode knows where enough of the data are it takes any.
-      - &open { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState", pattern: '"FSState" : "(Operational)"' } } } }
+      - &open { any_of_role: { role: namenode, probe: *operational } }
     restart:
       before:
-        - &copied { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"MissingBlocks" : 0,.*"UnderReplicatedBlocks" : (0),' } } } }
+        - &copied { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"MissingBlocks" : 0,.*"UnderReplicatedBlocks" : (0),', otherwise: "blocks are missing or under-replicated, or no NameNode is active" } } } }
         - others: *registered
       within: 900
     lifecycle: { replicated_data: {} }

@@ -182,6 +182,10 @@ refuses:
     because: "brokers send a heartbeat only every {{ limit }} ms (`broker.heartbeat.interval.ms`), and controllers would treat them as dead in between"
     help: "write three times {{ limit }} or more"
 warns:
+  - keys: [log.cleaner.enable]
+    if: value == false
+    because: "compacted topics, such as that of the consumers' offsets, are never cleaned, and fill the disk"
+    help: "remove `{{ key }}`"
   - keys: [min.insync.replicas]
     if: "value > 1 and value == [config['default.replication.factor'] | default(3), config['offsets.topic.replication.factor'] | default(3), count.brokers] | min"
     because: "writes with `acks=all` stop as soon as one of a partition's {{ value }} replicas is down"

@@ -161,6 +161,10 @@ refuses:
     because: "each standby needs one, and a new standby needs two: {{ value }} is not enough for {{ limit }} servers"
     help: "write `{{ key }}: {{ limit }}` or more, or remove it"
 warns:
+  - keys: [autovacuum]
+    if: "value in ['off', 'no', false, 0]"
+    because: "the space of changed and deleted rows is never used again, so tables grow until the disk is full"
+    help: "remove `{{ key }}`"
   - keys: [fsync, full_page_writes]
     if: "value in ['off', 'no', false, 0]"
     because: "a power cut can damage the database beyond repair"

@@ -61,6 +61,10 @@ refuses:
     because: "without HDFS, jobs and their checkpoints are on one disk, which the other hosts can't read"
     help: "write `masters: [{host}], workers: [{host}]`. To use several hosts, deploy spark anew with `hdfs: {}` under `services`"
 warns:
+  - keys: [spark.worker.cleanup.enabled, spark.history.fs.cleaner.enabled]
+    if: value | string | lower == 'false'
+    because: "the files and logs of applications that have ended are never deleted, and fill the disk"
+    help: "remove `{{ key }}`"
   - when: { rest: true }
     because: anyone who reaches the masters' port `rest` can run programs on the workers, without a password
     help: remove `rest`; the inventory's `jobs:` and `spark-submit` do not need it
@@ -219,7 +223,7 @@ roles:
       always_restart: true
       ready_within: 300
     ready:
-      - &state { http: { port: master-http, path: /json/status, pattern: '"status" : "(ALIVE|STANDBY)"' } }
+      - &state { http: { port: master-http, path: /json/status, pattern: '"status" : "(ALIVE|STANDBY)"', otherwise: the master is recovering its workers and applications } }
       - &has-leader { any_of_role: { role: master, probe: *leader } }
     restart: { before: [{ others: *state }] }
     lifecycle: { primary_standby: { primary: *leader } }
@@ -237,7 +241,7 @@ roles:
     memory: { heap: { percent: 45, min: 768, max: 32768 }, overhead: 220 }
     files: *files
     run: *run
-    ready: [&registered { http: { port: worker-http, path: /json/, pattern: '"masterurl" : "spark://([^"]+)"' } }]
+    ready: [&registered { http: { port: worker-http, path: /json/, pattern: '"masterurl" : "spark://([^"]+)"', otherwise: the worker has not registered with a master } }]
     restart: { before: [*has-leader] }
     scale: { option: spark-workers }
     status: { health: [*registered] }

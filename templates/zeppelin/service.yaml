@@ -79,7 +79,7 @@ roles:
       - { template: files/log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }
       # How HDFS is reached where it is this cluster's: by its name, whichever NameNode is at work.
       - { template: files/core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' else '' }}" }
-      - { template: files/hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' else '' }}" }
+      - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' else '' }}" }
       - { template: files/zeppelin.sh.j2, path: "{{ paths.config }}/zeppelin.sh", mode: "0755" }
       # What people change in it on Zeppelin's own page is kept by Zeppelin.
       - { template: files/interpreter.json.j2, path: "{{ instance.data[0] }}/interpreter.json", mode: "0600", on_change: nothing, first_start_only: true }

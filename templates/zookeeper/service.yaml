@@ -52,6 +52,10 @@ refuses:
     because: "the shortest session is two ticks, which is above `maxSessionTimeout` (90000): no server would start"
     help: "write a number below {{ limit }}; upstream's default is 3000"
 warns:
+  - keys: [autopurge.purgeInterval]
+    below: "1"
+    because: "old snapshots and transaction logs are never deleted, and fill the disk"
+    help: "remove `{{ key }}`"
   - keys: [forceSync]
     if: "value == 'no'"
     because: "a change that was acknowledged can be lost in a power cut, and the servers can disagree afterwards"

@@ -29,6 +29,9 @@ pub enum Probe {
         /// A regular expression that the body must match; its first group is the captured value.
         #[serde(default)]
         pattern: Option<String>,
+        /// What a body that does not match means, for people. Without it, the pattern is shown.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        otherwise: Option<String>,
     },
     /// A text that is sent to a port has the expected answer, for services with a plain-text
     /// protocol for checks. The service must close the connection after its answer, so end

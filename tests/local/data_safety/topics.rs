@@ -257,6 +257,16 @@ fn a_setting_that_leaves_the_inventory_is_reset(bench: &Bench) {
         !described.contains("retention.ms") && described.contains("segment.ms"),
         "{described}"
     );
+
+    let delete = "sdtd topics alter brief --delete-config segment.ms --yes";
+    bench
+        .run(&format!("{delete} --config segment.ms=1"))
+        .assert_code(2);
+    bench.output(delete);
+    let described = bench.output("sdtd topics describe brief");
+    assert!(!described.contains("segment.ms"), "{described}");
+    let repeated = bench.run(delete).assert_success();
+    repeated.assert_contains(&["has no setting `segment.ms`", "No changes"]);
 }
 
 fn the_debug_log_tells_which_request_the_broker_refused_and_why(bench: &Bench) {

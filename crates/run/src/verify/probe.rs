@@ -142,10 +142,16 @@ impl Prober {
                 method,
                 status,
                 pattern,
+                otherwise,
             } => {
                 let answer = self.request_http(member, port, *method, path).await;
                 answer.map_or_else(ProbeAnswer::NotYet, |response| {
-                    check_http_response(&response, *status, pattern.as_deref())
+                    check_http_response(
+                        &response,
+                        *status,
+                        pattern.as_deref(),
+                        otherwise.as_deref(),
+                    )
                 })
             }
             Probe::Send {
@@ -469,7 +475,12 @@ pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
 }
 
 /// Returns yes if an HTTP response has this status and its body matches the pattern, else not yet.
-fn check_http_response(response: &HttpResponse, status: u16, pattern: Option<&str>) -> ProbeAnswer {
+fn check_http_response(
+    response: &HttpResponse,
+    status: u16,
+    pattern: Option<&str>,
+    otherwise: Option<&str>,
+) -> ProbeAnswer {
     let HttpResponse {
         status_line, body, ..
     } = response;
@@ -483,9 +494,12 @@ fn check_http_response(response: &HttpResponse, status: u16, pattern: Option<&st
     match pattern {
         None => ProbeAnswer::Yes(None),
         Some(pattern) => match_pattern(body, pattern).unwrap_or_else(|| {
-            ProbeAnswer::NotYet(format!(
-                "it answers, but does not say that it is ready (sdtd looks for `{pattern}`)"
-            ))
+            ProbeAnswer::NotYet(match otherwise {
+                Some(meaning) => meaning.to_owned(),
+                None => format!(
+                    "it answers, but does not say that it is ready (sdtd looks for `{pattern}`)"
+                ),
+            })
         }),
     }
 }
@@ -623,6 +637,18 @@ mod tests {
     }
 
     #[test]
+    fn a_body_that_does_not_match_is_explained_by_the_descriptor() {
+        let response = HttpResponse {
+            status: 200,
+            status_line: "HTTP/1.1 200 OK".to_owned(),
+            is_plain_text: true,
+            body: "safeMode".to_owned(),
+        };
+        let answer = check_http_response(&response, 200, Some("Operational"), Some("safe mode"));
+        assert_eq!(answer, ProbeAnswer::NotYet("safe mode".to_owned()));
+    }
+
+    #[test]
     fn a_line_of_plain_text_is_the_reason_of_a_wrong_status() {
         for (kind, body, shown) in [
             ("plain", "no server\n", "no server"),
@@ -636,7 +662,7 @@ mod tests {
                 body: body.to_owned(),
             };
             let expected = ProbeAnswer::NotYet(format!("it answers `{shown}`"));
-            assert_eq!(check_http_response(&response, 200, None), expected);
+            assert_eq!(check_http_response(&response, 200, None, None), expected);
         }
     }
 

@@ -6,7 +6,7 @@
 
 mod elect;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -94,6 +94,9 @@ enum TopicsCommand {
         /// Set a topic setting (may be repeated).
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
         config: Vec<(String, String)>,
+        /// Remove a topic setting, so that the brokers' default counts again (may be repeated).
+        #[arg(long, value_name = "KEY")]
+        delete_config: Vec<String>,
     },
     /// Delete topics and all their messages.
     Delete {
@@ -263,9 +266,11 @@ async fn run_topic_subcommand(
             partitions,
             replication,
             config,
+            delete_config,
             ..
         } => {
             let now = handle.find_topic(name).await?;
+            check_deleted_keys(&now, config, delete_config)?;
             let topic = DesiredTopic {
                 partitions: partitions.unwrap_or(i32::try_from(now.partitions.len()).unwrap_or(1)),
                 replication: replication
@@ -273,11 +278,10 @@ async fn run_topic_subcommand(
                 config: config.iter().cloned().collect(),
             };
 
+            let mut keys = BTreeSet::from_iter(delete_config.iter().cloned());
             // Also if the topic has these replicas already: an interrupted run may have added them.
-            let mut managed = TopicKeys::new();
-            if replication.is_some() {
-                managed.insert(name.clone(), [FEW_REPLICAS_KEY.to_owned()].into());
-            }
+            keys.extend(replication.map(|_| FEW_REPLICAS_KEY.to_owned()));
+            let managed = [(name.clone(), keys)].into();
             confirm_and_change_topics(
                 global,
                 run,
@@ -304,6 +308,29 @@ async fn run_topic_subcommand(
             .await
         }
     }
+}
+
+/// Refuses a key that is both set and deleted. A key that the topic lacks only gets a note, so that
+/// an interrupted command can be repeated.
+fn check_deleted_keys(
+    topic: &TopicInfo,
+    settings: &[(String, String)],
+    deleted: &[String],
+) -> Result<(), CommandFailure> {
+    for key in deleted {
+        if settings.iter().any(|(set, _)| set == key) {
+            let cause = format!("give `{key}` either to --config or to --delete-config");
+            let code = ErrorCode::InvalidArgument;
+            return Err(CommandFailure::from_cause(FailureKind::Usage, code, cause));
+        }
+        if !topic.config.contains_key(key) {
+            let name = &topic.name;
+            report::print_note(&format!(
+                "topic {name} has no setting `{key}`; `sdtd topics describe {name}` shows those that it has"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// One replica for each instance that serves clients, and three at most. Those on hosts that are
