@@ -1,6 +1,6 @@
 //! `examples/weather` on five hosts: data flows through all layers, each host dies in turn under
 //! load, and a backup is restored onto empty hosts. The example's `check.py` checks the results.
-//! This takes 40 minutes on two cores, and 10 GB of memory.
+//! This takes an hour on two cores, and 10 GB of memory.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -125,6 +125,6 @@ fn restore_onto_empty_hosts(lab: &mut Lab, cli: &Cli) {
 
     let after = run_check(cli, &["counts", "--until", until]);
     assert_eq!(before.stdout, after.stdout);
-    // This reads HDFS, and shows that the stream goes on from its restored checkpoints.
+    // This reads HDFS, and shows that the stream works again after its start without state.
     run_check(cli, &["stores", "--record", "acknowledged"]);
 }
