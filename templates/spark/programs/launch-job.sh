@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # java.sh sets config, data, packages, scala_version and working_folders
 # Prepares the process of a job's driver or executor. java.sh sources it, in the folder that the worker has made for that process.
-# SparkAgent sets the variables SPARK_JOB_*. This sets `job_class_path` and `tmp`, and adds to the arguments of Java.
+# SparkAgent sets the variables SPARK_JOB_*. This sets `job_class_path` and `tmp`.
 
 # A driver starts again in the same folder.
 tmp=$PWD/.tmp
@@ -11,9 +11,6 @@ case $PWD in
         export SDTD_DRIVER_FOLDER="$PWD" SPARK_LOCAL_DIRS="$tmp"
         mkdir -p "$working_folders/$SPARK_JOB_NAME/work" && cd "$working_folders/$SPARK_JOB_NAME/work" || exit
         code=$PWD
-        # The optimizing compiler takes a third of the CPU time of a driver's start, and the records are processed by the executors.
-        # `spark.driver.extraJavaOptions` come later, and can turn it on again.
-        set -- -XX:TieredStopAtLevel=1 "$@"
         ;;
     *)
         # The executor unpacks the job's folder there. The links let a task open its files by relative paths.
