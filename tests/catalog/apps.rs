@@ -427,6 +427,20 @@ fn a_job_with_a_connector_that_is_not_installed_needs_jars() {
     assert!(cluster.jobs["copy"].definition.jar_package.is_some());
 }
 
+/// The worker's template only names a folder of plugins if this list has any.
+#[test]
+fn a_plugin_that_is_only_a_lock_file_is_listed_for_templates() {
+    let app = AppFolder::new();
+    app.write("plugins/one.lock", &format!("a:b:1 {}\n", "0".repeat(64)));
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local }}\nservices: {{ kafka: {{ mode: kraft, combined: true, brokers: 1 }}, \
+         connect: {{ workers: 1, plugins: {}/plugins }} }}\n",
+        app.0.path().display()
+    );
+    let settings = &cluster(&text, &catalog()).services["connect"].settings;
+    assert_eq!(settings["plugins"], serde_json::json!(["one"]));
+}
+
 /// Returns an inventory with Spark and a job with these keys. `FOLDER` stands for the app's folder.
 fn inventory_with_job(app: &AppFolder, keys: &str) -> String {
     let text = format!(

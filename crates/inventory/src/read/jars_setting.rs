@@ -26,11 +26,8 @@ pub(super) fn read_jars_setting(
         return;
     };
     let locks = extract_locks(reader, &entry.node, &mut folder.files);
+    folder.files.extend(locks);
     add_folder_to_service(&entry.key, folder, service);
-    for (name, jars) in locks {
-        let name = format!("{}/{name}", entry.key);
-        service.process.files.insert(name, jars);
-    }
 }
 
 /// Takes the lock files and roots files out of the top of a folder, and returns the jars of each
