@@ -106,6 +106,12 @@ pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
     wait_until("the sum is in the log", || {
         cluster.run("jobs logs sum").stdout.contains("499500")
     });
+    // Only a deploy tells the hosts which jobs the inventory has.
+    let deployed = cluster.run("deploy").assert_success();
+    assert!(
+        !deployed.combined().contains("submit job sum"),
+        "{deployed}"
+    );
     cluster.run("plan --check").assert_success();
     report_duplicates(&cluster);
 }
