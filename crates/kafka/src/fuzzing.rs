@@ -5,23 +5,33 @@ use kafka_protocol::messages::{
     ApiVersionsResponse, DescribeConfigsResponse, DescribeGroupsResponse, FetchResponse,
     MetadataResponse,
 };
-use kafka_protocol::protocol::Decodable as _;
 
 use crate::messaging::record_batches::BatchReader;
+use crate::wire::response_body;
 
 /// Decodes a response, whose kind and version are the first two bytes.
 pub fn decode_response(input: &[u8]) {
     let [kind, version, body @ ..] = input else {
         return;
     };
-    let body = &mut Bytes::copy_from_slice(body);
+    let body = Bytes::copy_from_slice(body);
     let version = i16::from(*version);
     match kind % 5 {
-        0 => drop(ApiVersionsResponse::decode(body, version)),
-        1 => drop(MetadataResponse::decode(body, version)),
-        2 => drop(DescribeConfigsResponse::decode(body, version)),
-        3 => drop(DescribeGroupsResponse::decode(body, version)),
-        _ => drop(FetchResponse::decode(body, version)),
+        0 => drop(response_body::decode_response::<ApiVersionsResponse>(
+            body, version,
+        )),
+        1 => drop(response_body::decode_response::<MetadataResponse>(
+            body, version,
+        )),
+        2 => drop(response_body::decode_response::<DescribeConfigsResponse>(
+            body, version,
+        )),
+        3 => drop(response_body::decode_response::<DescribeGroupsResponse>(
+            body, version,
+        )),
+        _ => drop(response_body::decode_response::<FetchResponse>(
+            body, version,
+        )),
     }
 }
 

@@ -15,6 +15,7 @@ use sdtd_driver::messaging::{ConsumerGroup, GroupMember, TopicPartition};
 
 use super::client::MessagingClient;
 use crate::admin::{GroupOffsets, add_offset, check_group_error, group_id};
+use crate::wire::response_body::decode_response;
 use crate::wire::{Result, check_error_code};
 
 /// The protocol type of consumers, and also the type of groups that use KIP-848.
@@ -191,5 +192,5 @@ pub(super) fn decode_assignment(bytes: &Bytes) -> Vec<TopicPartition> {
 /// Decodes a subscription or assignment of any version as version 0, which later ones only extend;
 /// `None` if invalid.
 pub(super) fn decode_member_data<T: Decodable>(bytes: &Bytes) -> Option<T> {
-    T::decode(&mut bytes.get(2..)?, 0).ok()
+    decode_response(Bytes::copy_from_slice(bytes.get(2..)?), 0).ok()
 }

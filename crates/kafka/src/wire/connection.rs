@@ -23,6 +23,7 @@ use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use super::error::{BrokerError, Result, upstream_name};
 use super::request::{KafkaRequest, api_name, is_forwarded, is_frequent};
+use super::response_body::decode_response;
 
 /// The longest response that is accepted. Responses to admin requests are far shorter.
 const FRAME_LIMIT: usize = 32 << 20;
@@ -175,10 +176,8 @@ impl BrokerConnection {
 
         let started = Instant::now();
         let body = self.exchange_frames(request, version, limit).await;
-        let result = body.and_then(|mut body| {
-            R::Response::decode(&mut body, version).map_err(|error| {
-                self.malformed_response(api, format!("version {version}: {error}"))
-            })
+        let result = body.and_then(|body| {
+            decode_response(body, version).map_err(|detail| self.malformed_response(api, detail))
         });
 
         log_request::<R>(&self.addr, version, started.elapsed(), &result);
@@ -195,15 +194,15 @@ impl BrokerConnection {
             request.client_software_name = StrBytes::from_static_str(CLIENT_ID);
             request.client_software_version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
         }
-        let mut body = self.exchange_frames(&request, version, limit).await?;
+        let body = self.exchange_frames(&request, version, limit).await?;
 
         // "I don't know that version" is always written in version 0.
         let refused = body.get(..2) == Some(&UNSUPPORTED.to_be_bytes()[..]);
         if refused {
             return Ok(ApiVersionsResponse::default().with_error_code(UNSUPPORTED));
         }
-        ApiVersionsResponse::decode(&mut body, version)
-            .map_err(|e| self.malformed_response(api_name::<ApiVersionsRequest>(), e.to_string()))
+        decode_response(body, version)
+            .map_err(|detail| self.malformed_response(api_name::<ApiVersionsRequest>(), detail))
     }
 
     /// Sends a request, and returns the undecoded body of its response.

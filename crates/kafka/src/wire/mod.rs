@@ -9,6 +9,7 @@ mod endpoint;
 mod error;
 mod pool;
 mod request;
+pub(crate) mod response_body;
 
 pub use connection::BrokerConnection;
 #[cfg(test)]
