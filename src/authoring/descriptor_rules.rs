@@ -114,6 +114,7 @@ fn allowed_names<'a>(
         | "JobEngineSpec.agent"
         | "ConnectorEngineSpec.agent"
         | "BackupSpec.hook"
+        | "DataFolderSpec.sole_copies_hook"
         | "ServiceDescriptor.delete_hook"
         | "RoleSpec.readdress_hook"
         | "MigrationUndoHook.hook"
@@ -123,7 +124,9 @@ fn allowed_names<'a>(
         | "DrainHooks.before_removal" => {
             ("hook", files.filter(|path| is_hook_path(path)).collect())
         }
-        "RoleFileSpec.template" => ("file", check.folder.template_paths().collect()),
+        "RoleFileSpec.template" | "InitStepSpec.again_after" => {
+            ("file", check.folder.template_paths().collect())
+        }
         "RoleFileSpec.dynamic_keys" | "ConfigKeys.known_keys" => ("file", files.collect()),
         "Probe.any_of_role.role"
         | "SettingConflict.on_different_hosts"

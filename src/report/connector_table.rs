@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use sdtd_inventory::Cluster;
 use sdtd_model::id::HostName;
-use sdtd_plan_model::connector_model::ConnectorsByService;
+use sdtd_plan_model::connector_model::{ConnectorState, ConnectorsByService};
 
 use super::{Output, remove_control_characters};
 
@@ -18,8 +18,11 @@ pub struct ConnectorRow {
     /// The name of a `ConnectorState`; `absent` before its deploy, and `unknown` if no worker
     /// answers.
     state: &'static str,
-    /// Whether data flow.
+    /// Whether all data flow.
     pub healthy: bool,
+    /// Whether some data flow, while others are put aside.
+    #[serde(skip)]
+    pub is_rejecting: bool,
     tasks: usize,
     working_tasks: usize,
     hosts: BTreeSet<HostName>,
@@ -34,7 +37,8 @@ pub fn connector_rows(cluster: &Cluster, deployed: &ConnectorsByService) -> Vec<
         rows.push(ConnectorRow {
             connector: connector.name.clone(),
             state: connector.state.as_str(),
-            healthy: connector.state.is_working(),
+            healthy: connector.state == ConnectorState::Running,
+            is_rejecting: connector.state == ConnectorState::Rejecting,
             tasks: connector.tasks,
             working_tasks: connector.working_tasks,
             hosts: connector.hosts.clone(),

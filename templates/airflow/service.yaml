@@ -35,6 +35,7 @@ ignored_env:
 settings:
   dags: { type: folder, help: "the folder with the DAGs and the files that they use; a change restarts nothing" }
   python: { type: requirements, help: "the lock file of the DAGs' Python requirements, inside `dags`; `sdtd lock-requirements` writes one" }
+  keep_days: { type: integer, help: "days after which the runs of DAGs and their logs are deleted; 0 keeps them forever, which fills the disk", default: 30 }
   password: { type: secret, help: the password of the user `admin` }
   database_password:
     type: secret

@@ -50,11 +50,25 @@ refuses:
     above: count.servers
     because: "a keyspace would have {{ value }} replicas by default, but the number of servers is {{ limit }}"
     help: "write `{{ key }}: {{ limit }}`, or remove it: sdtd chooses a value that fits the number of servers"
+  - keys: [replicas]
+    keys_of: entries
+    above: count.servers
+    because: "a keyspace can't have {{ value }} replicas, since the number of servers is {{ limit }}"
+    help: "write `replicas: {{ limit }}`, or remove it: the keyspace then gets more replicas as servers join, up to three"
+  - keys: [replicas]
+    keys_of: entries
+    below: "1"
+    because: "a keyspace needs at least one replica"
+    help: "write `replicas: 1` or more, or remove it"
 warns:
   - keys: [incremental_backups, snapshot_before_compaction]
     if: value == true
     because: "with `{{ key }}`, Cassandra keeps a copy of each of its files and never deletes it, which fills the disk"
     help: "remove `{{ key }}`; `sdtd backup` does not need it"
+  - keys: [max_hints_size_per_host]
+    if: "value | string | trim('0') in ['B', 'KiB', 'MiB', 'GiB']"
+    because: "the writes that are kept for a server that is down have no limit then, and can fill the disk"
+    help: "write a size, such as `{{ key }}: 4GiB`"
   - keys: [auto_repair.enabled]
     if: value == false
     because: "deleted rows can come back if a server misses their deletion and is not repaired within `gc_grace_seconds` (10 days)"
@@ -69,7 +83,17 @@ warns:
     help: "remove `{{ key }}`"
 settings:
   password: { type: secret, help: "the password of the user `admin`, which clients need with `security: on`; can't change", fixed: true }
+  datacenter: { type: text, help: "the name of the data center of all servers; can't change after the first deployment", default: dc1, fixed: true }
+  keyspaces:
+    type: map
+    help: keyspaces by name; an entry that is removed leaves its keyspace as it is
+    default: {}
+    reserved: [system, system_auth, system_distributed, system_schema, system_traces, system_views, system_virtual_schema, sdtd_check]
+    fields:
+      replicas: { type: integer, help: "its replication factor; by default 3, or the number of servers if that is smaller", default: 0 }
+      init: { type: file, help: "a file of CQL that runs once, when the keyspace is created", default: "" }
 references:
+  datacenter: "{{ services.cassandra.settings.datacenter }}"
   user: admin
   password: "{{ services.cassandra.settings.password }}"
   # The contact points of a driver, with commas between them.
@@ -94,7 +118,7 @@ security:
     jmx: control the server
   local_ports: [jmx]
   reserved_keys: [server_encryption_options, server_encryption_options*]
-backup: { hook: hooks/backup.sh, restore_by: rehearsal }
+backup: { hook: hooks/backup.sh, sharded: true }
 roles:
   server:
     count: { key: { name: servers, default: 3 } }
@@ -109,13 +133,14 @@ roles:
     data:
       marker: data/system
       may_begin_anew: true
+      sole_copies_hook: hooks/sole-copies.sh
       may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }]
     power_cut_loss: >-
       {% if config.commitlog_sync | default('periodic') == 'periodic' %}the writes of the last
       {{ config.commitlog_sync_period | default('2 seconds') }} before it{% endif %}
     files:
       - { template: files/cassandra.yaml.j2, path: "{{ paths.config }}/cassandra.yaml" }
-      - { template: files/cassandra-rackdc.properties, path: "{{ paths.config }}/cassandra-rackdc.properties" }
+      - { template: files/cassandra-rackdc.properties.j2, path: "{{ paths.config }}/cassandra-rackdc.properties" }
       - { template: files/seeds.properties.j2, path: "{{ paths.config }}/seeds.properties", member_list: seeds }
       - { template: files/jvm.options, path: "{{ paths.config }}/jvm.options" }
       - { template: files/logback.xml.j2, path: "{{ paths.config }}/logback.xml" }
@@ -125,11 +150,24 @@ roles:
       - { template: files/password.j2, path: "{{ paths.config }}/password", mode: "0600", on_change: nothing }
       - { template: programs/cql.pl, path: "{{ paths.config }}/cql.pl", on_change: nothing }
       - { template: programs/is-listening.pl, path: "{{ paths.config }}/is-listening.pl", on_change: nothing }
-      - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
-      - { template: programs/Backup.java, path: "{{ paths.config }}/Backup.java", on_change: nothing }
+      - { template: files/keyspaces.json.j2, path: "{{ paths.config }}/keyspaces.json", mode: "0600", on_change: nothing }
+      - { template: files/java.sh.j2, path: "{{ paths.config }}/java.sh", on_change: nothing }
+      - { template: programs/CassandraBackup.java, path: "{{ paths.config }}/src/CassandraBackup.java", on_change: nothing }
+      - { template: programs/CqlScript.java, path: "{{ paths.config }}/src/CqlScript.java", on_change: nothing }
+      - { template: programs/DeclaredKeyspaces.java, path: "{{ paths.config }}/src/DeclaredKeyspaces.java", on_change: nothing }
+      - { template: programs/KeyspaceClient.java, path: "{{ paths.config }}/src/KeyspaceClient.java", on_change: nothing }
+      - { template: programs/LocalServer.java, path: "{{ paths.config }}/src/LocalServer.java", on_change: nothing }
+      - { template: programs/SavedSchema.java, path: "{{ paths.config }}/src/SavedSchema.java", on_change: nothing }
+      - { template: programs/SnapshotDump.java, path: "{{ paths.config }}/src/SnapshotDump.java", on_change: nothing }
+      - { template: programs/SnapshotLoader.java, path: "{{ paths.config }}/src/SnapshotLoader.java", on_change: nothing }
+      - { template: programs/TableFiles.java, path: "{{ paths.config }}/src/TableFiles.java", on_change: nothing }
+      - { template: _lib/programs/DumpStream.java, path: "{{ paths.config }}/src/DumpStream.java", on_change: nothing }
+      - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/src/Refusal.java", on_change: nothing }
       - { template: files/earlier-members.j2, path: "{{ paths.config }}/earlier-members", on_change: nothing }
-    # Of several new servers the last one waits until the others have their data.
-    init: [{ name: join, hook: hooks/join.sh, within: 7200 }]
+    init:
+      # Of several new servers the last one waits until the others have their data.
+      - { name: join, hook: hooks/join.sh, within: 7200 }
+      - { name: keyspaces, hook: hooks/keyspaces.sh, after_start: true, again_after: files/keyspaces.json.j2, within: 14400 }
     run:
       jvm_options_before: -cp
       command:
@@ -181,6 +219,8 @@ roles:
       role: *in-ring
       role_names: { NORMAL: member }
       health: [*in-ring]
-    verify: [{ tcp: cql }, *in-ring]
+      data: [&undamaged { exec: { hook: hooks/data.sh } }]
+    verify: [{ tcp: cql }, *in-ring, *undamaged]
 verify:
+  - { exec: { hook: hooks/declared.sh } }
   - { exec: { hook: hooks/quorum.sh, within: 60 } }

@@ -52,6 +52,11 @@ connectors:
       defaults:
         key.converter: org.apache.kafka.connect.storage.StringConverter
         value.converter: org.apache.kafka.connect.storage.StringConverter
+        # A message that Kafka refuses is reported, and does not end the task.
+        errors.tolerance: all
+        errors.log.enable: "true"
+        # One message in each batch. A batch that is too large for its topic is split and sent again for ever (KAFKA-8350).
+        producer.override.batch.size: "0"
     PostgresSink:
       required: { topics: stations, table: stations }
       optional: [column.*, tasks.max, transforms, transforms.*, predicates, predicates.*, consumer.override.*, value.converter.*, errors.*]
@@ -90,6 +95,9 @@ roles:
       - { template: programs/TaskNote.java, path: "{{ paths.config }}/src/TaskNote.java" }
       - { template: programs/HttpSource.java, path: "{{ paths.config }}/src/HttpSource.java" }
       - { template: programs/ApiElements.java, path: "{{ paths.config }}/src/ApiElements.java" }
+      - { template: programs/ApiResponse.java, path: "{{ paths.config }}/src/ApiResponse.java" }
+      - { template: programs/Deliveries.java, path: "{{ paths.config }}/src/Deliveries.java" }
+      - { template: programs/ColumnSetting.java, path: "{{ paths.config }}/src/ColumnSetting.java" }
       - { template: programs/PostgresSink.java, path: "{{ paths.config }}/src/PostgresSink.java" }
       - { template: programs/PartitionProgress.java, path: "{{ paths.config }}/src/PartitionProgress.java" }
       - { template: programs/ConnectorAgent.java, path: "{{ paths.config }}/src/ConnectorAgent.java", on_change: nothing }

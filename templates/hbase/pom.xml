@@ -10,8 +10,14 @@
 
   <dependencies>
     <dependency>
+      <groupId>sdtd</groupId>
+      <artifactId>shared</artifactId>
+      <version>1</version>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
       <groupId>org.apache.hbase</groupId>
-      <artifactId>hbase-client</artifactId>
+      <artifactId>hbase-server</artifactId>
       <version>${hbase.version}-hadoop3</version>
     </dependency>
   </dependencies>

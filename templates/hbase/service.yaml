@@ -122,8 +122,12 @@ roles:
       - { template: files/tools-log4j.properties.j2, path: "{{ paths.config }}/tools/log4j.properties", on_change: nothing }
       - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: files/balancer.sh.j2, path: "{{ paths.config }}/tools/balancer.sh", on_change: nothing }
-      - { template: programs/Backup.java, path: "{{ paths.config }}/tools/Backup.java", on_change: nothing }
-      - { template: programs/Balancer.java, path: "{{ paths.config }}/tools/Balancer.java", on_change: nothing }
+      - { template: programs/Balancer.java, path: "{{ paths.config }}/src/Balancer.java", on_change: nothing }
+      - { template: programs/HbaseBackup.java, path: "{{ paths.config }}/src/HbaseBackup.java", on_change: nothing }
+      - { template: programs/TableSnapshot.java, path: "{{ paths.config }}/src/TableSnapshot.java", on_change: nothing }
+      - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
+      - { template: _lib/programs/DumpStream.java, path: "{{ paths.config }}/src/DumpStream.java", on_change: nothing }
+      - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/src/Refusal.java", on_change: nothing }
     # Its folder in HDFS belongs to it; who owns all of HDFS gives it.
     init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
     run: &run
@@ -169,6 +173,16 @@ roles:
       role: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"tag.isActiveMaster" ?: ?"(true|false)"' } }
       role_names: { "true": active, "false": backup }
       health: [*answers]
+      data:
+        - any_of:
+            - http:
+                port: master-http
+                path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=AssignmentManager"
+                pattern: '"ritCountOverThreshold" ?: ?(0),'
+                otherwise: >-
+                  regions are stuck in transition, so their rows can't be read. `sdtd logs --only hbase` says why they do not open;
+                  a usual cause are missing blocks in HDFS
+            - { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"tag.isActiveMaster" ?: ?"(false)"' } }
     metrics:
       - probe: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server" } }
         gauges:

@@ -58,6 +58,15 @@ refuses:
     above: "1"
     because: "`{{ key }}` is a share of all blocks: above 1 the NameNode never leaves safe mode"
     help: "write a number up to 1; upstream's default is 0.999"
+  - when: { pair: false }
+    keys: [dfs.namenode.checkpoint.period]
+    because: "a single NameNode gets a checkpoint after a number of changes, not after a time"
+    help: "write `dfs.namenode.checkpoint.txns` instead; it is 100000 by default"
+  - when: { pair: false }
+    keys: [dfs.namenode.checkpoint.check.period]
+    if: "value is not integer"
+    because: "`{{ key }}` must be a number of seconds"
+    help: "write it without a unit, such as `{{ key }}: 600`"
   - keys: [dfs.http.policy]
     if: "value == 'HTTPS_ONLY'"
     because: "sdtd checks NameNodes, DataNodes and JournalNodes over HTTP"
@@ -88,6 +97,7 @@ references:
   web: "{% for namenode in services.hdfs.namenode %}http://{{ namenode.at['names-http'] }}{{ '' if loop.last else ',' }}{% endfor %}"
 tools:
   - { name: hdfs, command: "sh '{{ paths.config }}/client/run.sh' hdfs" }
+  - { name: hadoop, command: "sh '{{ paths.config }}/client/run.sh' hadoop" }
 profile:
   env: { HADOOP_HOME: "{{ paths.link }}", HADOOP_CONF_DIR: "{{ paths.config }}/client" }
   path: ["{{ paths.link }}/bin"]
@@ -140,6 +150,8 @@ roles:
       # A NameNode reads anew who leaves.
       reload: ["{{ '/bin/sh' if instance.role == 'namenode' }}", "{{ paths.config ~ '/namenode/reload.sh' if instance.role == 'namenode' }}"]
       command:
+        - "{{ '/bin/sh' if instance.role == 'namenode' and not service.pair }}"
+        - "{{ paths.config ~ '/namenode/checkpoints.sh' if instance.role == 'namenode' and not service.pair }}"
         - "{{ '/bin/sh' if pinned and instance.role == 'namenode' }}"
         - "{{ paths.config ~ '/namenode/upgraded.sh' if pinned and instance.role == 'namenode' }}"
         - "{{ services.java.home }}/bin/java"
@@ -196,6 +208,7 @@ roles:
       - { template: files/no-wadl.properties, path: "{{ paths.config }}/com/sun/research/ws/wadl/jaxb.properties", on_change: nothing }
       - { template: files/reload.sh.j2, path: "{{ paths.config }}/namenode/reload.sh", on_change: nothing }
       - { template: files/upgraded.sh.j2, path: "{{ paths.config }}/namenode/upgraded.sh", on_change: nothing }
+      - { template: files/checkpoints.sh.j2, path: "{{ '' if service.pair else paths.config ~ '/namenode/checkpoints.sh' }}" }
       - { template: _lib/http-get.pl, path: "{{ paths.config }}/namenode/http-get.pl", on_change: nothing }
       - { template: files/excluded.j2, path: "{{ paths.config }}/namenode/excluded", on_change: reload }
       - *site
@@ -229,6 +242,21 @@ roles:
       role: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(\w+)"' } }
       version: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo", pattern: '"SoftwareVersion" : "([\d.]+)"' } }
       health: [*operational]
+      data:
+        - http:
+            port: names-http
+            path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem"
+            pattern: '"MissingBlocks" : (0),'
+            otherwise: >-
+              blocks are missing or corrupt, in the files that `hdfs fsck / -list-corruptfileblocks` names. Start the DataNodes
+              that have them, restore a backup, or delete those files with `hdfs fsck / -delete`
+        - http:
+            port: names-http
+            path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem"
+            pattern: '"TransactionsSinceLastCheckpoint" : (-?\d{1,7}),'
+            otherwise: >-
+              there has been no checkpoint for ten million changes, so the edit log fills the disk. `sdtd logs --only hdfs.namenode`
+              says why; a restart of the NameNode writes one
     metrics:
       - probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem" } }
         gauges:
@@ -258,7 +286,12 @@ roles:
     power_cut_loss: >-
       {{ 'the end of files that were still open' if config['dfs.datanode.synconclose'] | default(true) | string | lower == 'true'
       else 'the writes of the last 30 seconds before it' }}
-    data: { several_folders: true, marker: current/VERSION, may_reinitialize: [&whole { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"MissingBlocks" : (0),' } } } }] }
+    data:
+      several_folders: true
+      marker: current/VERSION
+      may_begin_anew: true
+      may_reinitialize: [{ any_of_role: { role: namenode, probe: *active } }]
+      sole_copies_hook: hooks/sole-copies.sh
     files:
       - *site
       - *core
@@ -269,10 +302,13 @@ roles:
       - *client-site
       - *client-log
       - *client-run
-      - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
+      - { template: files/java.sh.j2, path: "{{ paths.config }}/java.sh", on_change: nothing }
       - { template: programs/HdfsBackup.java, path: "{{ paths.config }}/src/HdfsBackup.java", on_change: nothing }
       - { template: programs/DumpedEntry.java, path: "{{ paths.config }}/src/DumpedEntry.java", on_change: nothing }
       - { template: programs/StagedFiles.java, path: "{{ paths.config }}/src/StagedFiles.java", on_change: nothing }
+      - { template: programs/SoleCopies.java, path: "{{ paths.config }}/src/SoleCopies.java", on_change: nothing }
+      - { template: _lib/programs/DumpStream.java, path: "{{ paths.config }}/src/DumpStream.java", on_change: nothing }
+      - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/src/Refusal.java", on_change: nothing }
       - { template: _lib/programs/BackupScope.java, path: "{{ paths.config }}/src/BackupScope.java", on_change: nothing }
       - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
     # A file keeps the copies that were wanted as it was written: with few DataNodes, fewer.
@@ -295,7 +331,14 @@ roles:
         - others: *registered
       within: 900
     lifecycle: { replicated_data: {} }
-    status: { health: [*registered] }
+    status:
+      health: [*registered]
+      data:
+        - http:
+            port: blocks-http
+            path: "/jmx?qry=Hadoop:service=DataNode,name=FSDatasetState"
+            pattern: '"NumFailedVolumes" : (0)'
+            otherwise: "a volume has failed, so its blocks are gone from this DataNode: replace that disk, and restart the DataNode"
     metrics:
       - probe: { http: { port: blocks-http, path: "/jmx?qry=Hadoop:service=DataNode,name=DataNodeActivity*" } }
         gauges:

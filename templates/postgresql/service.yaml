@@ -161,6 +161,10 @@ refuses:
     because: "each standby needs one, and a new standby needs two: {{ value }} is not enough for {{ limit }} servers"
     help: "write `{{ key }}: {{ limit }}` or more, or remove it"
 warns:
+  - keys: [max_slot_wal_keep_size]
+    if: value == -1
+    because: "a replication slot that nobody reads keeps the write-ahead log until the disk is full"
+    help: "write a size, such as `{{ key }}: 16GB`"
   - keys: [autovacuum]
     if: "value in ['off', 'no', false, 0]"
     because: "the space of changed and deleted rows is never used again, so tables grow until the disk is full"

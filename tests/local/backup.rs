@@ -132,7 +132,7 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     super::assert_no_stray_configuration(&cli);
 }
 
-pub fn an_hdfs_backup_restores_the_snapshot_setting_and_fails_on_a_vanished_file() {
+pub fn an_hdfs_backup_restores_the_snapshot_setting_and_names_a_vanished_file() {
     let cli = Cli::new();
     let inventory = cli.write_inventory(&format!(
         "cluster: tried\nhosts: {{ n1: {{ connection: local, address: {} }} }}\n\
@@ -156,11 +156,14 @@ pub fn an_hdfs_backup_restores_the_snapshot_setting_and_fails_on_a_vanished_file
 
     // Now the dump has no snapshot. Its reader pauses until the file's blocks are gone.
     shell(
-        "{ sh local/tried/n1/etc/hdfs/backup.sh dump || echo \"exit code $?\" >&2; } | {
+        "sh local/tried/n1/etc/hdfs/java.sh HdfsBackup dump /tmp | {
             head -c 2M && hdfs dfs -rm -skipTrash /large
             while find local -name 'blk_*' -size +500k | grep -q .; do sleep 1; done
             cat
          } >/dev/null",
     )
-    .assert_contains(&["there is no snapshot", "exit code 2"]);
+    .assert_contains(&[
+        "there is no snapshot",
+        "@failed the file /large can't be read",
+    ]);
 }

@@ -217,6 +217,16 @@ impl<'a> BackupDraft<'a> {
         Ok(())
     }
 
+    /// Returns the services of which a part, or all, could not be dumped.
+    pub fn list_failed_services(&self) -> BTreeSet<&ServiceName> {
+        self.backup.manifest.failed_services()
+    }
+
+    pub fn has_dump(&self, service: &ServiceName) -> bool {
+        let mut dumps = self.backup.manifest.stores.iter();
+        dumps.any(|dump| dump.service == *service)
+    }
+
     fn add_omission(&mut self, service: &ServiceName, cause: String) {
         let gap = BackupGap {
             service: service.clone(),

@@ -33,6 +33,16 @@ impl DataSummary {
         }
     }
 
+    /// Adds the records of another part of the same store.
+    pub(crate) fn add_summary(&mut self, part: &Self) {
+        for (name, count) in &part.counts {
+            self.add_records(name, *count, part.digests.get(name).copied());
+        }
+        for (name, count) in &part.expiring {
+            *self.expiring.entry(name.clone()).or_default() += count;
+        }
+    }
+
     /// Returns what remains without some of the records.
     pub(crate) fn without(&self, gone: &Self) -> Self {
         let mut rest = self.clone();

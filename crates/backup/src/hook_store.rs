@@ -1,6 +1,7 @@
 //! A store whose hook dumps, restores and counts its data. `docs/extend/backups.md` has the protocol.
 
 use std::cmp::Reverse;
+use std::slice;
 
 use tracing::debug;
 
@@ -85,7 +86,23 @@ impl HookStore<'_> {
             None => "dump".to_owned(),
         };
 
-        let mut writer = files.create_writer(&part).await?;
+        let (file, report) = self.write_dump(instance, files, &part).await?;
+        Ok(DumpedData {
+            content: DumpContent::Hook(file),
+            failures: self.list_failures(&report),
+            summary: report.summary,
+            omissions: report.warnings,
+        })
+    }
+
+    /// Writes the output of an instance's `dump` to the file `SERVICE.PART.gz`.
+    pub async fn write_dump(
+        &self,
+        instance: &InstanceView,
+        files: &StoreFiles,
+        part: &str,
+    ) -> Result<(DumpFile, ScriptReport), Problem> {
+        let mut writer = files.create_writer(part).await?;
         let mut hook = self.start_hook(instance, "dump", "</dev/null").await?;
         while let Some(chunk) = hook.read_chunk().await? {
             if !writer.write_chunk(&chunk).await {
@@ -94,13 +111,19 @@ impl HookStore<'_> {
         }
 
         let file = writer.finish().await?;
-        let report = hook.finish().await?;
-        Ok(DumpedData {
-            content: DumpContent::Hook(file),
-            summary: report.summary,
-            omissions: report.warnings,
-            failures: Vec::new(),
-        })
+        Ok((file, hook.finish().await?))
+    }
+
+    /// Returns a problem for each table or file that a dump could not save.
+    pub fn list_failures(&self, report: &ScriptReport) -> Vec<Problem> {
+        let help = format!(
+            "all other data of {} are saved; `sdtd status` shows what it knows of damaged data",
+            self.service
+        );
+        let failures = report.failures.iter();
+        failures
+            .map(|cause| Problem::new(ErrorCode::StoreFailed, cause.clone()).with_help(&help))
+            .collect()
     }
 
     /// Has the hook load a dump beside the data, and fails unless it finds `expected` there.
@@ -111,7 +134,9 @@ impl HookStore<'_> {
         expected: &DataSummary,
     ) -> Result<(), Problem> {
         for instance in self.find_restore_targets().await? {
-            let report = self.feed_hook(instance, "stage", files, file).await?;
+            let report = self
+                .feed_hook(instance, "stage", files, slice::from_ref(file))
+                .await?;
             // An earlier hook takes any word that it does not know for `count`.
             if !report.is_staged {
                 let cause = format!("the backup hook of {} can't stage a dump", instance.id);
@@ -128,6 +153,15 @@ impl HookStore<'_> {
     pub async fn discard_staged(&self) -> Result<(), Problem> {
         for instance in self.find_restore_targets().await? {
             self.run_hook(instance, "discard").await?;
+        }
+        Ok(())
+    }
+
+    /// Tells each instance that another store has gone back to `time`, in seconds since 1970, if
+    /// the hook asks for that.
+    pub async fn rewind(&self, time: u64) -> Result<(), Problem> {
+        for instance in self.candidates().filter(|_| self.spec.rewinds) {
+            self.run_hook(instance, &format!("rewind {time}")).await?;
         }
         Ok(())
     }
@@ -150,7 +184,10 @@ impl HookStore<'_> {
         for instance in &targets {
             let replaced = match self.spec.restore_by {
                 RestoreMethod::Swap => self.run_hook(instance, "swap").await,
-                _ => self.feed_hook(instance, "restore", files, file).await,
+                _ => {
+                    self.feed_hook(instance, "restore", files, slice::from_ref(file))
+                        .await
+                }
             };
             match replaced {
                 Ok(report) => {
@@ -187,9 +224,11 @@ impl HookStore<'_> {
         let hook = self
             .start_hook(instance, "dump", "</dev/null >/dev/null")
             .await?;
-        let found = hook.finish().await?.summary;
-        compare_data(&self.name_of(instance), expected, &found)
-            .map_err(|problem| problem.with_help("stop other programs that write to it"))
+        let found = hook.finish().await?;
+        compare_data(&self.name_of(instance), expected, &found.summary).map_err(|mut problem| {
+            problem.log.extend(found.failures);
+            problem.with_help("stop other programs that write to it")
+        })
     }
 
     /// Counts the records of each instance that a restore writes to, with its name.
@@ -209,7 +248,7 @@ impl HookStore<'_> {
         }
     }
 
-    fn candidates(&self) -> impl Iterator<Item = &InstanceView> {
+    pub fn candidates(&self) -> impl Iterator<Item = &InstanceView> {
         let all = self.prober.view.client_facing_instances(self.service);
         all.filter(|instance| self.instance.is_none_or(|only| *only == instance.id))
     }
@@ -230,7 +269,7 @@ impl HookStore<'_> {
     }
 
     /// Returns the instances that can run the hook, and for each other one the reason.
-    async fn find_usable_instances(&self) -> (Vec<&InstanceView>, Vec<String>) {
+    pub async fn find_usable_instances(&self) -> (Vec<&InstanceView>, Vec<String>) {
         let mut usable = Vec::new();
         let mut reasons = Vec::new();
         for instance in self.candidates() {
@@ -255,7 +294,7 @@ impl HookStore<'_> {
         }
 
         let status = self.prober.probe_status(instance).await;
-        if !status.is_healthy {
+        if !status.is_serving {
             return Some(status.health);
         }
         let catalog = &self.session.config.catalog;
@@ -265,7 +304,7 @@ impl HookStore<'_> {
         (!matches!(answer, ProbeAnswer::Yes(_))).then(|| "it is not the primary".to_owned())
     }
 
-    fn unavailable_problem(&self, reasons: Vec<String>) -> Problem {
+    pub fn unavailable_problem(&self, reasons: Vec<String>) -> Problem {
         let cause = format!("{} is not available", self.service);
         Problem::new(ErrorCode::StoreFailed, cause)
             .with_log(reasons)
@@ -293,7 +332,7 @@ impl HookStore<'_> {
     }
 
     /// Runs an action that takes no input.
-    async fn run_hook(
+    pub async fn run_hook(
         &self,
         instance: &InstanceView,
         action: &str,
@@ -304,25 +343,27 @@ impl HookStore<'_> {
             .await
     }
 
-    /// Runs an action that reads a dump.
-    async fn feed_hook(
+    /// Runs an action that reads the files of a dump, one after another.
+    pub async fn feed_hook(
         &self,
         instance: &InstanceView,
         action: &str,
         files: &StoreFiles,
-        file: &DumpFile,
+        parts: &[DumpFile],
     ) -> Result<ScriptReport, Problem> {
-        let mut reader = files.open_reader(file).await?;
         let mut hook = self.start_hook(instance, action, ">&2").await?;
-        while let Some(chunk) = reader.read_chunk().await? {
-            if !hook.write_chunk(&chunk).await {
-                break;
+        'parts: for part in parts {
+            let mut reader = files.open_reader(part).await?;
+            while let Some(chunk) = reader.read_chunk().await? {
+                if !hook.write_chunk(&chunk).await {
+                    break 'parts;
+                }
             }
         }
         hook.finish().await
     }
 
-    fn show_warnings(&self, instance: &InstanceView, report: &ScriptReport) {
+    pub fn show_warnings(&self, instance: &InstanceView, report: &ScriptReport) {
         let mut warnings = report.warnings.clone();
         if report.expired.counts.values().any(|count| *count > 0) {
             let counts = describe_counts(&report.expired.counts);

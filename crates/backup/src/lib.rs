@@ -1,8 +1,8 @@
 //! Backups of the data that services store, their rehearsal and their restore. See
 //! `docs/guides/backup.md`.
 //!
-//! 1. A store is a service with a backup hook, or one with topics. Its dump is logical, so it fits
-//!    other hosts too.
+//! 1. A store is a service with a backup hook, or one with topics. Its dump fits other hosts, and
+//!    another number of them.
 //! 2. Dumps are streams from a host through this machine to a file. None is held in memory.
 //! 3. A backup gets its name only when it is written, and names all that it lacks. One that lacks a
 //!    store never takes the place of one that has it.
@@ -14,8 +14,9 @@
 //! it. A restore begins with a [`PreparedRestore`], which has checked the files and can rehearse
 //! them; its `restore` stops the [`StoreClients`] and replaces the data.
 //!
-//! Both work on a `Store`, of which there are two kinds: `hook_store` runs a service's hook, and
-//! `topic_store` is a client of its driver. Hooks and files alike are shell scripts whose input or
+//! Both work on a `Store`, of which there are three kinds: `hook_store` runs a service's hook,
+//! `sharded_store` runs it on all instances, and `topic_store` is a client of the service's driver.
+//! Hooks and files alike are shell scripts whose input or
 //! output is a stream (`script_stream`), so a folder may be on this machine or on a host.
 
 mod backup_folder;
@@ -28,6 +29,7 @@ mod message_line;
 mod prepared_restore;
 mod restore_run;
 mod script_stream;
+mod sharded_store;
 mod store;
 mod store_clients;
 mod store_results;

@@ -109,17 +109,20 @@ impl StoreDump {
     pub(crate) fn files(&self) -> Vec<&DumpFile> {
         match &self.content {
             DumpContent::Hook(file) => vec![file],
+            DumpContent::Shards(files) => files.iter().collect(),
             DumpContent::Topics(topics) => topics.values().map(|topic| &topic.file).collect(),
         }
     }
 }
 
-/// The files of a store's dump: the output of its hook, or one for each topic.
+/// The files of a store's dump: the output of its hook, or one for each instance or topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DumpContent {
     /// The output of the service's hook.
     Hook(DumpFile),
+    /// The output of the service's hook on each instance.
+    Shards(Vec<DumpFile>),
     /// The topics by name.
     Topics(BTreeMap<String, TopicDump>),
 }

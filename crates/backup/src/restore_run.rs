@@ -4,6 +4,7 @@
 //!    store is changed.
 //! 2. The clients stop. Only then is it known whether a store has data, and who else uses it.
 //! 3. The data of the stores that can't swap are saved on this machine, until all has ended well.
+//!    If the backup lacks a part of a store, that store's data are always saved, and kept.
 //! 4. One store after another is replaced and compared. Meanwhile the hosts note that it is
 //!    unfinished. An interruption waits for the end of a store, and a failure does not stop the
 //!    others.
@@ -28,7 +29,7 @@ use crate::data_summary::{RecordCounts, describe_counts};
 use crate::manifest::{DumpContent, StoreDump};
 use crate::prepared_restore::PreparedRestore;
 use crate::script_stream::ScriptStream;
-use crate::store::{StoreAccess, emit_step, interruption, unless_interrupted};
+use crate::store::{Store, StoreAccess, emit_step, interruption, unless_interrupted};
 use crate::store_clients::StoreClients;
 use crate::store_results::ReplaceFailure;
 
@@ -103,15 +104,27 @@ impl PreparedRestore {
             }
         }
 
-        // The saved data stay only if a store has changed and something has failed.
+        // The saved data stay only if a store has changed, and may lack some of them now.
         let mut report = run.report;
-        let is_needless = report.result.is_ok() || report.is_unchanged();
+        let is_complete = !self
+            .manifest
+            .stores
+            .iter()
+            .any(|dump| self.is_incomplete(dump));
+        let is_needless = (report.result.is_ok() && is_complete) || report.is_unchanged();
         if let Some(saved) = report.saved.take_if(|_| is_needless)
             && let Err(problem) = saved.delete().await
         {
             self.session.events.emit_warning(problem);
         }
         report
+    }
+
+    /// Whether replacing a store by its dump can delete a table or file that the dump lacks. Topics
+    /// are replaced one by one, so a missing topic stays as it is.
+    fn is_incomplete(&self, dump: &StoreDump) -> bool {
+        !matches!(dump.content, DumpContent::Topics(_))
+            && self.manifest.failed_services().contains(&dump.service)
     }
 
     /// Returns the refusal of a restore into stores that have these data.
@@ -153,7 +166,31 @@ impl<'a> RestoreRun<'a> {
         let to_save = self.check_present_data().await?;
         self.save_present_data(&to_save).await?;
 
-        self.replace_stores().await
+        let replaced = self.replace_stores().await;
+        self.rewind_clients().await;
+        replaced
+    }
+
+    /// Tells the services that use a restored store that their later writes to it are undone.
+    async fn rewind_clients(&self) {
+        let restore = self.restore;
+        let dumps = restore.manifest.stores.iter().zip(&self.report.states);
+        let changed: Vec<_> = dumps
+            .filter(|(_, state)| **state != StoreState::Unchanged)
+            .map(|(dump, _)| &dump.service)
+            .collect();
+
+        for (name, service) in &restore.session.inventory.services {
+            if !service.needs.iter().any(|needed| changed.contains(&needed)) {
+                continue;
+            }
+            if let Ok(store) = Store::open(&restore.session, &restore.prober, name, None)
+                && let StoreAccess::Hook(store) = store.access
+                && let Err(problem) = store.rewind(restore.manifest.time).await
+            {
+                restore.session.events.emit_warning(problem);
+            }
+        }
     }
 
     async fn stage_dumps(&mut self) -> Result<(), CommandFailure> {
@@ -210,7 +247,7 @@ impl<'a> RestoreRun<'a> {
 
             // A store that swaps keeps its data until the new ones are in place.
             let swaps = store.restore_method() == RestoreMethod::Swap;
-            if swaps && self.options.may_replace {
+            if swaps && self.options.may_replace && !restore.is_incomplete(dump) {
                 continue;
             }
             let present = restore.count_present_data(dump).await?;
@@ -241,7 +278,12 @@ impl<'a> RestoreRun<'a> {
         session.events.emit_phase("save");
         let mut draft = BackupDraft::begin(session, &folder, only).await?;
         let mut filled = draft.dump_stores(stores).await;
-        if filled.is_ok() && !draft.failures.is_empty() {
+        // A table that the backup lacks is often still unreadable. That must not block the restore.
+        let is_blocking = draft.list_failed_services().iter().any(|service| {
+            let mut of_service = dumps.iter().filter(|dump| dump.service == **service);
+            !of_service.all(|dump| self.restore.is_incomplete(dump) && draft.has_dump(service))
+        });
+        if filled.is_ok() && is_blocking {
             filled = Err(CommandFailure::of_problems(
                 FailureKind::Failed,
                 std::mem::take(&mut draft.failures),

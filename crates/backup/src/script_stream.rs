@@ -35,6 +35,8 @@ pub(crate) struct ScriptReport {
     pub is_staged: bool,
     /// The texts of the lines `@warning TEXT`.
     pub warnings: Vec<String>,
+    /// The texts of the lines `@failed TEXT`.
+    pub failures: Vec<String>,
     log: Vec<String>,
 }
 
@@ -68,6 +70,7 @@ impl ScriptReport {
             }
             _ if line == "@staged" => self.is_staged = true,
             ("@warning", _) => self.warnings.push(rest.to_owned()),
+            ("@failed", _) => self.failures.push(rest.to_owned()),
             _ => self.log.push(line.to_owned()),
         }
         if self.log.len() > LOG_LINES {

@@ -15,6 +15,7 @@ use crate::data_summary::RecordCounts;
 use crate::dump_file::StoreFiles;
 use crate::hook_store::HookStore;
 use crate::manifest::{DumpContent, StoreDump};
+use crate::sharded_store::ShardedStore;
 use crate::store_results::{DumpedData, ReplaceFailure};
 use crate::topic_store::TopicStore;
 
@@ -31,6 +32,7 @@ pub(crate) struct Store<'a> {
 /// How the data of a store are reached.
 pub(crate) enum StoreAccess<'a> {
     Hook(HookStore<'a>),
+    Shards(ShardedStore<'a>),
     Topics(Box<TopicStore<'a>>),
 }
 
@@ -44,13 +46,18 @@ impl<'a> Store<'a> {
     ) -> Result<Self, Problem> {
         let descriptor = descriptor_of(session, service);
         let access = if let Some(spec) = descriptor.and_then(|one| one.backup.as_ref()) {
-            StoreAccess::Hook(HookStore {
+            let hook = HookStore {
                 session,
                 prober,
                 service,
                 instance,
                 spec,
-            })
+            };
+            if spec.sharded {
+                StoreAccess::Shards(ShardedStore { hook })
+            } else {
+                StoreAccess::Hook(hook)
+            }
         } else if let Some(action) = descriptor.and_then(|one| one.topics.as_ref()) {
             StoreAccess::Topics(Box::new(TopicStore::new(session, prober, service, action)?))
         } else {
@@ -83,7 +90,7 @@ impl<'a> Store<'a> {
     pub fn dump_rank(&self) -> u8 {
         match &self.access {
             StoreAccess::Hook(store) if store.spec.dump_first => 0,
-            StoreAccess::Hook(_) => 1,
+            StoreAccess::Hook(_) | StoreAccess::Shards(_) => 1,
             StoreAccess::Topics(_) => 2,
         }
     }
@@ -91,7 +98,7 @@ impl<'a> Store<'a> {
     pub fn restore_method(&self) -> RestoreMethod {
         match &self.access {
             StoreAccess::Hook(store) => store.spec.restore_by,
-            StoreAccess::Topics(_) => RestoreMethod::Rehearsal,
+            StoreAccess::Shards(_) | StoreAccess::Topics(_) => RestoreMethod::Rehearsal,
         }
     }
 
@@ -99,6 +106,7 @@ impl<'a> Store<'a> {
     pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
         match &self.access {
             StoreAccess::Hook(store) => store.dump(files).await,
+            StoreAccess::Shards(store) => store.dump(files).await,
             StoreAccess::Topics(store) => store.dump(files).await,
         }
     }
@@ -109,6 +117,9 @@ impl<'a> Store<'a> {
         match (&self.access, &dump.content) {
             (StoreAccess::Hook(store), DumpContent::Hook(file)) => {
                 store.stage(files, file, &dump.summary).await
+            }
+            (StoreAccess::Shards(store), DumpContent::Shards(shards)) => {
+                store.stage(files, shards).await
             }
             (StoreAccess::Topics(store), DumpContent::Topics(topics)) => {
                 store.stage(files, topics).await
@@ -121,6 +132,7 @@ impl<'a> Store<'a> {
     pub async fn discard_staged(&self) -> Result<(), Problem> {
         match &self.access {
             StoreAccess::Hook(store) => store.discard_staged().await,
+            StoreAccess::Shards(store) => store.hook.discard_staged().await,
             StoreAccess::Topics(store) => store.discard_staged().await,
         }
     }
@@ -136,6 +148,9 @@ impl<'a> Store<'a> {
             (StoreAccess::Hook(store), DumpContent::Hook(file)) => {
                 store.replace(files, file, &dump.summary).await
             }
+            (StoreAccess::Shards(store), DumpContent::Shards(shards)) => {
+                store.replace(files, shards).await
+            }
             (StoreAccess::Topics(store), DumpContent::Topics(topics)) => {
                 store.replace(files, topics).await
             }
@@ -147,6 +162,7 @@ impl<'a> Store<'a> {
     pub async fn count_records(&self) -> Result<Vec<(String, RecordCounts)>, Problem> {
         match &self.access {
             StoreAccess::Hook(store) => store.count_records().await,
+            StoreAccess::Shards(store) => Ok(vec![(self.name(), store.count_records().await?)]),
             StoreAccess::Topics(store) => Ok(vec![(self.name(), store.count_records().await?)]),
         }
     }
@@ -155,6 +171,7 @@ impl<'a> Store<'a> {
 fn other_kind_problem(dump: &StoreDump) -> Problem {
     let cause = format!("the backup is of another kind of {}", dump.service);
     Problem::new(ErrorCode::BackupDamaged, cause)
+        .with_help("restore it with the sdtd that made it, or the other stores with `--only`")
 }
 
 /// Reports that a step has ended for a store or a backup.

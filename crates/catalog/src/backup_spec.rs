@@ -24,6 +24,14 @@ pub struct BackupSpec {
     /// during a restore.
     #[serde(default)]
     pub dump_each: bool,
+    /// Whether a dump needs a part from each instance, for services that spread their data over
+    /// all of them. One instance gets all parts back, one after another.
+    #[serde(default)]
+    pub sharded: bool,
+    /// Whether the hook gets the action `rewind` after a store that the service needs was restored.
+    /// For services that remember what they have done to another store.
+    #[serde(default)]
+    pub rewinds: bool,
     /// How the hook replaces the data.
     #[serde(default)]
     pub restore_by: RestoreMethod,

@@ -35,6 +35,12 @@ pub struct DataFolderSpec {
     /// folders (`--reinitialize`).
     #[serde(default)]
     pub may_reinitialize: Vec<Probe>,
+    /// A hook that names the data of which only the instances at `$SDTD_LOST` have a copy, or,
+    /// if that is empty, all data with a single copy. It prints a line `@sole NAME` for each, and
+    /// runs on any member that answers. Such data are only given up with `--accept-loss`, and only
+    /// become unavailable in a restart with `--accept-unavailable`.
+    #[serde(default)]
+    pub sole_copies_hook: Option<String>,
     /// Whether the role's only instance may start empty once the user has accepted that loss, for
     /// services whose data no other service refers to.
     #[serde(default)]

@@ -72,6 +72,8 @@ hook_variables! {
     /// The new address of each numbered instance of the service, as `NUMBER=ADDRESS`, separated by
     /// blanks.
     ADDRESSES = "SDTD_ADDRESSES", set: "only for `readdress_hook`";
+    /// The addresses of the members whose data are lost or can't be read, separated by blanks.
+    LOST = "SDTD_LOST", set: "only for `sole_copies_hook`; may be empty";
     /// `1` if other members have data already.
     JOINS = "SDTD_JOINS", set: "only then, and only for `init` steps before the first start";
     /// `1` if an earlier run of the same hook was interrupted.

@@ -391,6 +391,10 @@ pub struct InitStepSpec {
     /// first start. For services in which a running member must be told something once.
     #[serde(default)]
     pub after_start: bool,
+    /// The `template` of one of the role's files. An `after_start` step runs again whenever that
+    /// file changes. For services in which a hook applies settings, such as a list of databases.
+    #[serde(default)]
+    pub again_after: Option<String>,
     /// Time limit in seconds.
     #[serde(default = "default_start_timeout", with = "Seconds")]
     pub within: u64,
@@ -590,6 +594,10 @@ pub struct StatusProbes {
     /// Probes that hold if the instance is healthy. Values captured by a pattern are not shown.
     #[serde(default)]
     pub health: Vec<Probe>,
+    /// Probes that hold unless the service itself knows of data that are lost, unreadable or stuck.
+    /// If one does not hold, the instance is shown as unhealthy, but is still used for backups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<Probe>,
     /// What the last captured value of `health` counts, such as `region`:
     /// `sdtd status` then shows `2 regions`. For roles whose members share their work.
     #[serde(default)]

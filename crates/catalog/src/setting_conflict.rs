@@ -8,7 +8,7 @@ use sdtd_model::id::RoleName;
 use super::render::TemplateRenderer;
 use super::setting_condition::SettingCondition;
 
-/// The `config:` maps that a rule applies to: that of the service, or that of each topic.
+/// The maps whose keys a rule applies to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyScope {
@@ -17,6 +17,8 @@ pub enum KeyScope {
     Service,
     /// The `config:` of each of the inventory's `topics:`.
     Topics,
+    /// The fields of each entry of the service's `map` settings.
+    Entries,
 }
 
 /// A combination of settings, or of upstream keys, that is refused or gives a warning.
@@ -43,8 +45,8 @@ pub struct SettingConflict {
     /// each is checked separately.
     #[serde(default)]
     pub keys: Vec<String>,
-    /// Whose `keys` the rule is about: those of the service, or those of each topic.
-    /// `config` has the same ones. For services that store messages in topics.
+    /// Whose `keys` the rule is about: those of the service, of each topic, or of each entry of a
+    /// `map` setting. `config` has the same ones, and is empty for an entry.
     #[serde(default)]
     pub keys_of: KeyScope,
     /// The rule applies only if the key's value is above this number (an *expression*);

@@ -554,7 +554,7 @@ error_codes! {
     DataNotRecoverable "SDTD-DATA-02" {
         title: "The other instances do not have all the data",
         cause: "An instance would start empty, and the others could not give it everything that it had.",
-        remedy: "Bring back a host or a disk that has the data. If they are lost for good, `--accept-loss TOPIC` starts partitions empty that had no other replica, and `sdtd topics elect TOPIC --unclean` continues from a replica that is behind.",
+        remedy: "Bring back a host or a disk that has the data. If they are lost for good, `--accept-loss NAME` gives up the partitions, tables or files that had no other replica, and `sdtd topics elect TOPIC --unclean` continues from a replica that is behind.",
     }
 
     ReplacedHostAlive "SDTD-REPLACE-01" {
@@ -803,9 +803,9 @@ error_codes! {
         remedy: "Bring one of these brokers back, with its disk. If that is lost, `sdtd replace HOST --accept-loss TOPIC` starts the partition empty.",
     }
     FewReplicas "SDTD-TOPIC-07" {
-        title: "Topics have few replicas",
-        cause: "There are more brokers than before, and existing topics keep their number of replicas.",
-        remedy: "Add replicas with `sdtd rebalance --replicas N`, or write the topics into the inventory.",
+        title: "Topics or other data have few replicas",
+        cause: "There are more servers than before, and existing data keep their number of replicas.",
+        remedy: "For topics, add replicas with `sdtd rebalance --replicas N`, or write the topics into the inventory. For other data, see the service's page.",
     }
     MinInSyncTooHigh "SDTD-TOPIC-08" {
         title: "A topic would have too few replicas for its writes",

@@ -171,7 +171,7 @@ pub(super) fn plan_stage(
 
     for one in &mut desired {
         drop_used_first_start_files(context, one, &initialized_data);
-        repeat_init_for_new_folders(one, &initialized_data, input.facts);
+        mark_init_steps_to_repeat(one, &initialized_data, input.facts);
     }
     refuse_if_any(refused)?;
 
@@ -574,8 +574,8 @@ fn ordered_roles(input: PlanInput<'_>) -> Vec<RoleRef> {
     roles
 }
 
-/// Marks the initialization steps that each data folder needs to run again if there is a new one.
-fn repeat_init_for_new_folders(
+/// Marks the initialization steps that must run again: for a new data folder, or a changed file.
+fn mark_init_steps_to_repeat(
     desired: &mut DesiredInstance,
     initialized_data: &InitializedData,
     facts: &BTreeMap<HostName, HostFacts>,
@@ -589,8 +589,11 @@ fn repeat_init_for_new_folders(
         .any(|guard| !facts.markers.contains(&guard.marker) && !initialized_data.has_folder(guard));
 
     for step in &mut desired.init_steps {
-        if step.each_folder {
-            step.again = has_new_folder;
-        }
+        let has_changed_file = desired.files.iter().any(|file| {
+            step.again_after.is_some()
+                && file.template == step.again_after
+                && facts.files.get(&file.path).map(|now| &now.text) != Some(&file.text)
+        });
+        step.again = has_changed_file || (step.each_folder && has_new_folder);
     }
 }

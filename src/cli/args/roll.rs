@@ -26,8 +26,8 @@ impl AcceptOutageArg {
 /// The option that gives up data of which no copy is left.
 #[derive(Debug, Default, Args)]
 pub struct AcceptLossArg {
-    /// Let partitions of these topics, or these services, start empty if the lost disk had their
-    /// only copy. Without this, the command lists them and changes nothing.
+    /// Give up the data of these topics, keyspaces or services of which the lost disk had the only
+    /// copy. Without this, the command lists them and changes nothing.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     accept_loss: Vec<String>,
 }

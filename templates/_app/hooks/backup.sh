@@ -1,3 +1,3 @@
 #!/bin/sh
 # Dumps, counts or replaces this instance's $APP_DATA, for `sdtd backup` and `sdtd restore`.
-exec /usr/bin/python3 -B "$SDTD_CONFIG/backup.py" "$1"
+exec /usr/bin/python3 -B "$SDTD_CONFIG/backup.py" "$@"

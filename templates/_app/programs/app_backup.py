@@ -1,8 +1,11 @@
 #!/usr/bin/python3
 # Written by sdtd; it is overwritten by the next deploy.
-"""Dumps, counts or replaces the folder $APP_DATA of this instance: backup.py dump | count | stage | swap | discard
+"""Dumps, counts or replaces the folder $APP_DATA of this instance: backup.py dump | count | stage | swap | discard | rewind TIME
 
 The dump is a tar file. The app goes on meanwhile, so an SQLite database is copied by SQLite, as it was at one moment.
+
+The launcher notes each version of a one-time job that has run by a marker `done-VERSION`. A dump has their times, and
+`rewind` deletes those that are newer than a backup: its restore has undone what that run did to a database.
 """
 
 from __future__ import annotations
@@ -12,14 +15,16 @@ import ctypes
 import hashlib
 import json
 import os
+import pathlib
 import shutil
 import sqlite3
 import stat
+import subprocess
 import sys
 import tarfile
 import tempfile
 import urllib.parse
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import BinaryIO
 
 from backup_report import RecordSum, report
@@ -27,6 +32,8 @@ from backup_report import RecordSum, report
 SQLITE_HEADER = b"SQLite format 3\0"
 # Of renameat2(2).
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
+# The global pax header with the markers' times, and the file that has them between `stage` and `swap`.
+RUNS_HEADER, STAGED_RUNS = "SDTD.runs", "staged-runs.json"
 
 
 def warn(text: str) -> None:
@@ -34,21 +41,33 @@ def warn(text: str) -> None:
     report("warning", ascii(text)[1:-1])
 
 
+def report_failure(path: str, outcome: str, error: OSError) -> None:
+    """Tells sdtd of a file or folder that the dump should have had."""
+    report("failed", ascii(f"{path} {outcome}: {error.strerror}")[1:-1])
+
+
 class FixedSizeReader:
     """Reads a file as if it kept its size, and hashes what it reads."""
 
     def __init__(self, file: BinaryIO, content_hash: hashlib._Hash) -> None:
         self.file, self.content_hash = file, content_hash
+        self.error: OSError | None = None
 
     def read(self, size: int = 0, /) -> bytes:
-        chunk = self.file.read(size).ljust(size, b"\0")
+        """Gives zeros after an error, since the archive has the file's size already."""
+        chunk = b""
+        try:
+            chunk = b"" if self.error else self.file.read(size)
+        except OSError as error:
+            self.error = error
+        chunk = chunk.ljust(size, b"\0")
         self.content_hash.update(chunk)
         return chunk
 
 
 def is_database(path: str) -> bool:
     """Whether a path is a file of SQLite."""
-    if os.path.islink(path) or not os.path.isfile(path):
+    if os.path.islink(path) or not os.path.isfile(path) or not os.access(path, os.R_OK):
         return False
     with open(path, "rb") as file:
         return file.read(len(SQLITE_HEADER)) == SQLITE_HEADER
@@ -56,7 +75,14 @@ def is_database(path: str) -> bool:
 
 def list_paths(folder: str) -> Iterator[str]:
     """Yields everything below a folder, parents first, without the journals of SQLite's databases."""
-    for name in sorted(os.listdir(folder)) if os.path.isdir(folder) else []:
+    try:
+        names = sorted(os.listdir(folder)) if os.path.isdir(folder) else []
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        report_failure(folder, "can't be listed", error)
+        return
+    for name in names:
         path = os.path.join(folder, name)
         database, _, ending = path.rpartition("-")
         if ending in ("wal", "shm", "journal") and is_database(database):
@@ -121,21 +147,35 @@ def add_path(archive: tarfile.TarFile, root: str, path: str) -> bytes | None:
 
     with open(path, "rb") as file:
         entry.size = before.st_size
-        archive.addfile(entry, FixedSizeReader(file, content_hash))
+        reader = FixedSizeReader(file, content_hash)
+        archive.addfile(entry, reader)
+        if reader.error:
+            report_failure(path, "is saved with zeros for its unreadable end", reader.error)
         if os.fstat(file.fileno()).st_mtime_ns != before.st_mtime_ns:
             warn(f"{entry.name} has changed while it was saved")
     return content_hash.digest()
 
 
-def dump(root: str, output: BinaryIO) -> None:
-    """Writes a folder as a tar file, and reports its entries."""
+def dump(root: str, output: BinaryIO, runs: dict[str, float] | None = None) -> None:
+    """Writes a folder as a tar file, and reports its entries. `runs` are the times of the markers, by name."""
     entries = RecordSum()
-    with tarfile.open(fileobj=output, mode="w|") as archive:
+    with tarfile.open(fileobj=output, mode="w|", pax_headers={RUNS_HEADER: json.dumps(runs)} if runs else {}) as archive:
+        # Python takes an archive with nothing but a global header for a truncated one.
+        if runs:
+            archive.add(root, arcname=".", recursive=False)
         for path in list_paths(root):
-            with contextlib.suppress(FileNotFoundError):  # the app has deleted it meanwhile
+            try:
                 digest = add_path(archive, root, path)
-                if digest:
-                    entries.add(digest)
+            except FileNotFoundError:
+                continue  # the app has deleted it meanwhile
+            except OSError as error:
+                # An error without a path is one of the output.
+                if error.filename is None:
+                    raise
+                report_failure(path, "can't be read", error)
+                continue
+            if digest:
+                entries.add(digest)
     output.flush()
     report("count", entries, "files")
 
@@ -145,8 +185,8 @@ def staged_path(folder: str) -> str:
     return folder + ".staged"
 
 
-def stage(folder: str, source: BinaryIO) -> None:
-    """Unpacks a dump beside the folder, and reports what has arrived."""
+def stage(folder: str, source: BinaryIO) -> dict[str, float]:
+    """Unpacks a dump beside the folder, and reports what has arrived. Returns the times of its markers."""
     staged = staged_path(folder)
     discard(folder)
     os.makedirs(folder, exist_ok=True)
@@ -160,6 +200,7 @@ def stage(folder: str, source: BinaryIO) -> None:
     with open(os.devnull, "wb") as nowhere:
         dump(staged, nowhere)
     report("staged")
+    return dict(json.loads(archive.pax_headers.get(RUNS_HEADER, "{}")))
 
 
 def swap(folder: str) -> None:
@@ -180,13 +221,46 @@ def discard(folder: str) -> None:
         shutil.rmtree(staged)
 
 
-ACTIONS: dict[str, Callable[[str], None]] = {
-    "dump": lambda folder: dump(folder, sys.stdout.buffer),
-    "count": lambda folder: report("count", sum(1 for _ in list_paths(folder)), "files"),
-    "stage": lambda folder: stage(folder, sys.stdin.buffer),
-    "swap": swap,
-    "discard": discard,
-}
+def list_runs(data: str) -> dict[str, float]:
+    """Returns the time of each marker of a one-time job, by its name."""
+    return {name: os.path.getmtime(os.path.join(data, name)) for name in os.listdir(data) if name.startswith("done-")}
+
+
+def restore_runs(data: str, runs: dict[str, float]) -> None:
+    """Gives the markers of a dump their times, also on a new host, where the job has just run for the empty stores."""
+    for name, time in runs.items():
+        marker = pathlib.Path(data, os.path.basename(name))
+        marker.touch()
+        os.utime(marker, (time, time))
+
+
+def rewind(data: str, backup_time: int) -> None:
+    """Forgets the runs that ended after a backup began."""
+    for name, time in list_runs(data).items():
+        # A backup's time is rounded down to a second.
+        if time >= backup_time + 1:
+            os.remove(os.path.join(data, name))
+    subprocess.run(["sync", data], check=True)
+
+
+def run_action(data: str, action: str) -> None:
+    """Runs an action for the instance whose own folder is `data`."""
+    # The folder may be a link to another disk.
+    folder = os.path.realpath(os.path.join(data, "files"))
+    staged_runs = pathlib.Path(data, "tmp", STAGED_RUNS)
+    if action == "dump":
+        dump(folder, sys.stdout.buffer, list_runs(data))
+    elif action == "stage":
+        staged_runs.write_text(json.dumps(stage(folder, sys.stdin.buffer)))
+    elif action == "swap":
+        swap(folder)
+        restore_runs(data, json.loads(staged_runs.read_text()))
+    elif action == "discard":
+        discard(folder)
+    elif action == "rewind":
+        rewind(data, int(sys.argv[2]))
+    else:
+        report("count", sum(1 for _ in list_paths(folder)), "files")
 
 
 def main() -> None:
@@ -194,8 +268,7 @@ def main() -> None:
         data = json.load(file)["data"]
     tempfile.tempdir = os.path.join(data, "tmp")
     try:
-        # The folder may be a link to another disk.
-        ACTIONS[sys.argv[1]](os.path.realpath(os.path.join(data, "files")))
+        run_action(data, sys.argv[1])
     except (OSError, tarfile.TarError) as error:
         sys.exit(str(error))
 

@@ -4,6 +4,7 @@
 
 control.py ROLE run           prepares the database and the role's files, and becomes the role's process
 control.py ROLE copy-dags     makes the host's copy of the DAGs equal to those of the last deploy
+control.py ROLE clean         deletes old runs and logs once a day, for as long as the process that started it runs
 control.py ROLE heartbeat     checks that this host's DAG processor has a recent heartbeat
 control.py ROLE check         logs in through the load balancer, and checks that no DAG file has an import error
 control.py ROLE airflow ARG…  runs Airflow's own command line
@@ -12,6 +13,7 @@ control.py ROLE airflow ARG…  runs Airflow's own command line
 from __future__ import annotations
 
 import base64
+import contextlib
 import fcntl
 import hmac
 import json
@@ -35,6 +37,11 @@ CONFIG = Path(__file__).absolute().parent
 AIRFLOW = [sys.executable, "-m", "airflow"]
 # An advisory lock in PostgreSQL. Airflow's own have small numbers.
 MIGRATION_LOCK = 0x73647464
+DAY_SECONDS = 86_400
+# The tables that grow with each run. `airflow db clean` keeps the last scheduled run of each DAG, by which the next is planned.
+HISTORY_TABLES = "dag_run,job,log,task_instance,task_instance_history,task_reschedule,xcom"
+# A start is busy enough.
+FIRST_CLEANING_SECONDS = 600
 
 
 def read_settings(role: str) -> Settings:
@@ -98,7 +105,43 @@ def start_role(role: str, settings: Settings) -> NoReturn:
     if role == "scheduler":
         copy_dags(Path(settings["data"]), CONFIG / "dags-source")
     prepare_database(settings)
+    if role == "processor" and settings["keep_days"] > 0:
+        # There is one on each host with logs of tasks. Airflow itself deletes nothing.
+        subprocess.Popen([sys.executable, __file__, role, "clean"])
     become_airflow(settings, settings["command"])
+
+
+def clean_daily(settings: Settings) -> None:
+    """Deletes this host's old logs, and the old runs in the database. Ends with its parent process."""
+    parent, due = os.getppid(), time.monotonic() + FIRST_CLEANING_SECONDS
+    while os.getppid() == parent:
+        if time.monotonic() >= due:
+            due += DAY_SECONDS
+            clean(settings)
+        time.sleep(2)
+
+
+def clean(settings: Settings) -> None:
+    """Deletes the logs and the runs that are older than `keep_days`."""
+    oldest = time.time() - settings["keep_days"] * DAY_SECONDS
+    for folder in ["tasks", "processor"]:
+        delete_old_logs(Path(settings["logs"], folder), oldest)
+    before = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(oldest))
+    arguments = ["db", "clean", "--yes", "--skip-archive", "--tables", HISTORY_TABLES, "--clean-before-timestamp", before]
+    if subprocess.run(AIRFLOW + arguments, env=build_environment(settings), stdout=subprocess.DEVNULL, check=False).returncode != 0:
+        print("WARNING `airflow db clean` failed, for the reason above; it is tried again tomorrow", flush=True)
+
+
+def delete_old_logs(root: Path, oldest: float) -> None:
+    """Deletes the files below a folder that were last written before a time, and the old folders that are then empty."""
+    # Listed first, since a deletion changes the time of its folder.
+    old = [path for path in root.rglob("*") if path.lstat().st_mtime < oldest]
+    for path in sorted(old, reverse=True):
+        with contextlib.suppress(OSError):  # a folder that still has newer logs
+            if path.is_dir() and not path.is_symlink():
+                path.rmdir()
+            else:
+                path.unlink()
 
 
 def prepare_database(settings: Settings) -> None:
@@ -221,6 +264,8 @@ def main() -> None:
             start_role(role, read_settings(role))
         case [role, "copy-dags"]:
             copy_dags(Path(read_settings(role)["data"]), CONFIG / "dags-source")
+        case [role, "clean"]:
+            clean_daily(read_settings(role))
         case [role, "heartbeat"]:
             check_heartbeat(read_settings(role))
         case [role, "check"]:

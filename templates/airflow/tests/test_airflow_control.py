@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from airflow_control import build_environment, copy_dags
+from airflow_control import build_environment, copy_dags, delete_old_logs
 
 
 def deploy_dags(root: Path, version: str, *names: str) -> list[str]:
@@ -33,3 +33,14 @@ def test_the_database_url_escapes_the_password_and_lists_all_servers() -> None:
     environment = build_environment({"database": database, "config": {}, "secret_key": "k", "connection": {}, "load_balancer": "", **host})
     assert environment["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"] == "postgresql+psycopg://airflow:a%2Fb%40c@/airflow?host=pi1,pi2"
     assert environment["AIRFLOW__API__SECRET_KEY"] != environment["AIRFLOW__API_AUTH__JWT_SECRET"]
+
+
+def test_old_logs_are_deleted_with_their_folders(tmp_path: Path) -> None:
+    for name in ["dag/old-run/1.log", "dag/long-run/1.log"]:
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).touch()
+    for name in ["dag", "dag/old-run", "dag/old-run/1.log", "dag/long-run"]:
+        os.utime(tmp_path / name, (0, 0))
+
+    delete_old_logs(tmp_path, oldest=100)
+    assert sorted(str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")) == ["dag", "dag/long-run", "dag/long-run/1.log"]

@@ -15,12 +15,10 @@ has_left() {
 if sh "$hooks/state.sh" >/dev/null; then
     sh "$hooks/all-up.sh" || exit 1
     staying=$(cql "$SDTD_ADDRESS" ONE "select json peer from system.peers_v2" | grep -c .)
-    # {"keyspace_name": "k", "replication": {"class": "…", "dc1": "3"}}
-    keyspaces=$(cql "$SDTD_ADDRESS" ONE "select json keyspace_name, replication from system_schema.keyspaces") || exit 1
-    short=$(printf '%s\n' "$keyspaces" | sed -n 's/^{"keyspace_name": "\([^"]*\)".*"\([0-9][0-9]*\)".*/\1 \2/p' |
-        awk -v staying="$staying" '$2 > staying { print $1 " has " $2 " replicas" }' | head -n 1)
+    keyspaces=$(sh "$hooks/replicas.sh") || exit 1
+    short=$(printf '%s\n' "$keyspaces" | awk -v staying="$staying" '$2 > staying { print $1 " has " $2 " replicas"; exit }')
     if [ -n "$short" ]; then
-        echo "only $staying servers would remain, but the keyspace $short: keep more servers, or change it (ALTER KEYSPACE)"
+        echo "only $staying servers would remain, but the keyspace $short: keep more servers, or give it fewer replicas first"
         exit 1
     fi
 fi

@@ -3,7 +3,7 @@
 consistency=QUORUM
 [ -n "$SDTD_PEERS" ] || consistency=ONE
 answer=$(perl "$SDTD_CONFIG/cql.pl" "$SDTD_ADDRESS" "$consistency" \
-    "create keyspace if not exists sdtd_check with replication = {'class': 'NetworkTopologyStrategy', 'dc1': 3}" \
+    "create keyspace if not exists sdtd_check with replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}" \
     "create table if not exists sdtd_check.writes (host text primary key, process text)" \
     "insert into sdtd_check.writes (host, process) values ('$SDTD_ADDRESS', '$$') using ttl 86400" \
     "select process from sdtd_check.writes where host = '$SDTD_ADDRESS'" 2>&1)

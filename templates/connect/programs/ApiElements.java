@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.regex.Pattern;
 
 /** Splits the responses of an API into the messages of HttpSource. */
 final class ApiElements {
@@ -35,6 +36,9 @@ final class ApiElements {
         String rejection;
     }
 
+    /** A pattern matches whole code points, so the halves of a pair do not match. */
+    private static final Pattern LONE_SURROGATE = Pattern.compile("\\p{Cs}");
+
     private final String itemsPath;
     private final List<String> keyPaths;
     private final boolean sendsChangesOnly;
@@ -48,21 +52,28 @@ final class ApiElements {
         this.maxMessageBytes = maxMessageBytes;
     }
 
-    /** Returns the elements of a response's list, or the response itself if it is no list. */
-    Batch split(JsonNode response) throws MissingItems {
-        var list = itemsPath.isEmpty() ? response : findField(response, itemsPath);
-        if (list == null) {
-            var fields = new ArrayList<String>();
-            response.fieldNames().forEachRemaining(fields::add);
-            throw new MissingItems("answers without the field `" + itemsPath + "`; its fields are " + fields.subList(0, Math.min(10, fields.size())));
+    /** Returns the elements of each document's list, or the document itself if it is no list. Lines of JSON Lines stay whole. */
+    Batch split(List<JsonNode> documents) throws MissingItems {
+        var found = new ArrayList<JsonNode>();
+        boolean hasList = documents.size() > 1;
+        for (var document : documents) {
+            var list = itemsPath.isEmpty() ? document : findField(document, itemsPath);
+            if (list == null) {
+                var fields = new ArrayList<String>();
+                document.fieldNames().forEachRemaining(fields::add);
+                throw new MissingItems("answers without the field `" + itemsPath + "`; its fields are " + fields.subList(0, Math.min(10, fields.size())));
+            }
+            boolean isList = list.isArray() && (documents.size() == 1 || !itemsPath.isEmpty());
+            (isList ? list : List.of(list)).forEach(found::add);
+            hasList |= isList;
         }
 
         var batch = new Batch();
         var values = new HashSet<String>();
         int count = 0, withoutKey = 0;
-        for (var element : list.isArray() ? list : List.of(list)) {
+        for (var element : found) {
             var key = readKey(element);
-            var value = element.toString();
+            var value = escapeLoneSurrogates(element.toString());
             count++;
             withoutKey += key == null && !keyPaths.isEmpty() ? 1 : 0;
             if (sendsChangesOnly) {
@@ -80,7 +91,7 @@ final class ApiElements {
 
         if (withoutKey > 0) {
             batch.remark = withoutKey + " of " + count + " elements lack the field that `key` names, and are sent without a key"
-                + (list.isArray() ? "" : "; if the answer has a list, name it with `items`");
+                + (hasList ? "" : "; if the answer has a list, name it with `items`");
         } else if (count == 0) {
             batch.remark = "the last answer had no elements";
         }
@@ -97,7 +108,12 @@ final class ApiElements {
             }
             parts.add(field.isValueNode() ? field.asText() : field.toString());
         }
-        return parts.isEmpty() ? null : String.join("/", parts);
+        return parts.isEmpty() ? null : escapeLoneSurrogates(String.join("/", parts));
+    }
+
+    /** A text that was cut in the middle of an emoji has half of it. UTF-8 can't encode that, but JSON can. */
+    private static String escapeLoneSurrogates(String text) {
+        return LONE_SURROGATE.matcher(text).replaceAll(found -> String.format("\\\\u%04x", (int) found.group().charAt(0)));
     }
 
     /** Returns a field by its name, or by names and indexes with dots between them; null if it is missing or null. */

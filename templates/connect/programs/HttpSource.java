@@ -1,18 +1,15 @@
 // Written by sdtd; it is overwritten by the next deploy.
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.core.JsonProcessingException;
-import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.net.*;
+import java.time.Instant;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.regex.Pattern;
 import java.util.zip.GZIPInputStream;
+import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -30,7 +27,8 @@ import org.apache.kafka.connect.source.SourceTask;
  *
  * 1. A request that fails is tried again for ever, and its cause is the task's note.
  * 2. The offset is the time of the last answer, so a restart does not use up the API's quota.
- * 3. No text names the query of the address, or a header: either may be the API's key.
+ * 3. An answer counts as a success only once Kafka has acknowledged its messages.
+ * 4. No text names the query of the address, or a header: either may be the API's key.
  */
 public final class HttpSource extends SourceConnector {
     private static final Pattern DURATION = Pattern.compile("([1-9]\\d{0,5})(ms|s|m|h|d)");
@@ -66,19 +64,8 @@ public final class HttpSource extends SourceConnector {
         throw new ConfigException("`url` must be an address that begins with http:// or https://, and has signs such as a space or | only as %20 or %7C, also in its variables");
     }
 
-    /** A cause for people, which has no secret. */
-    private static final class RequestFailure extends Exception {
-        RequestFailure(String cause) {
-            super(cause);
-        }
-    }
-
     /** The connector's only task. */
     public static final class Poller extends SourceTask {
-        /** It keeps all digits of a number. */
-        private static final ObjectMapper JSON = new ObjectMapper()
-            .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS, DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
-            .configure(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES, false);
         /** A parsed answer takes about ten times its size, and all tasks share the heap. */
         private static final long MOST_BYTES = Runtime.getRuntime().maxMemory() / 24;
         private static final long FIRST_RETRY_MS = 5000;
@@ -90,8 +77,10 @@ public final class HttpSource extends SourceConnector {
         private TaskNote note;
         private Map<String, Integer> partition;
         private long intervalMs, timeoutMs, retryMs = FIRST_RETRY_MS, dueMs;
-        private FutureTask<JsonNode> request;
+        private FutureTask<ApiResponse> request;
         private ApiElements elements;
+        private Deliveries deliveries;
+        private volatile Thread pollingThread;
 
         @Override
         public void start(Map<String, String> settings) {
@@ -100,6 +89,7 @@ public final class HttpSource extends SourceConnector {
             intervalMs = parseMs("interval", config.getString("interval"));
             timeoutMs = parseMs("timeout", config.getString("timeout"));
             note = new TaskNote(settings);
+            deliveries = new Deliveries(note, config.getString("topic"));
             // The rest is for the message's own fields.
             long maxMessageBytes = Long.parseLong(settings.getOrDefault("producer.override.max.request.size", "1048576")) - 1024;
             elements = new ApiElements(config.getString("items"), config.getList("key"), config.getBoolean("changes_only"), maxMessageBytes);
@@ -115,6 +105,7 @@ public final class HttpSource extends SourceConnector {
 
         @Override
         public List<SourceRecord> poll() throws InterruptedException {
+            pollingThread = Thread.currentThread();
             if (request == null) {
                 long waitMs = dueMs - System.currentTimeMillis();
                 if (waitMs > 0) {
@@ -140,13 +131,24 @@ public final class HttpSource extends SourceConnector {
                 note.noteFailure(url.getHost() + (url.getPort() < 0 ? "" : ":" + url.getPort()) + " " + describeFailure(cause));
                 request = null;
                 dueMs = System.currentTimeMillis() + Math.min(retryMs, intervalMs);
+                if (cause instanceof ApiResponse.Failure) {
+                    dueMs = Math.max(dueMs, ((ApiResponse.Failure) cause).retryAtMs);
+                }
                 retryMs = Math.min(retryMs * 2, intervalMs);
                 return null;
             }
         }
 
+        /** Without metadata the message is lost. Connect says that from the task's own thread if a transform has dropped it. */
+        @Override
+        public void commitRecord(SourceRecord record, RecordMetadata metadata) {
+            var loss = Thread.currentThread() == pollingThread && config.originals().containsKey("transforms")
+                ? Deliveries.Outcome.DROPPED_BY_TRANSFORM : Deliveries.Outcome.REFUSED;
+            deliveries.noteOutcome(record.timestamp(), metadata == null ? loss : Deliveries.Outcome.ACKNOWLEDGED);
+        }
+
         private String describeFailure(Throwable error) {
-            if (error instanceof RequestFailure || error instanceof ApiElements.MissingItems) {
+            if (error instanceof ApiResponse.Failure || error instanceof ApiElements.MissingItems) {
                 return error.getMessage();
             } else if (error instanceof SocketTimeoutException) {
                 return "does not answer within " + config.getString("timeout");
@@ -157,7 +159,7 @@ public final class HttpSource extends SourceConnector {
             return "can't be reached: " + message.replace(url.toString(), "its address");
         }
 
-        private JsonNode fetchAnswer() throws IOException, RequestFailure {
+        private ApiResponse fetchAnswer() throws IOException, ApiResponse.Failure {
             long deadlineMs = System.currentTimeMillis() + timeoutMs;
             var connection = openConnection();
             var body = new ByteArrayOutputStream();
@@ -169,35 +171,28 @@ public final class HttpSource extends SourceConnector {
                 for (int length; (length = input.read(buffer)) >= 0; ) {
                     body.write(buffer, 0, length);
                     if (body.size() > MOST_BYTES) {
-                        throw new RequestFailure("answers with more than " + MOST_BYTES / 1_000_000 + " MB: ask for less, or raise `heap:` of connect");
+                        throw new ApiResponse.Failure("answers with more than " + MOST_BYTES / 1_000_000 + " MB: ask for less, or raise `heap:` of connect");
                     } else if (System.currentTimeMillis() > deadlineMs) {
                         throw new SocketTimeoutException();
                     }
                 }
+                // JSON Lines that end after a line are still valid.
+                if (!isPacked && body.size() < connection.getContentLengthLong()) {
+                    throw new ApiResponse.Failure("answers with JSON that is cut off");
+                }
+                return new ApiResponse(body.toByteArray(), connection.getContentType());
             } finally {
                 connection.disconnect();
             }
-
-            try {
-                var answer = JSON.readTree(body.toByteArray());
-                if (answer.isMissingNode()) {
-                    throw new RequestFailure("answers with nothing instead of JSON");
-                }
-                return answer;
-            } catch (JsonProcessingException invalid) {
-                // The answer is not shown: an error page often repeats the request.
-                boolean isHtml = body.toString(UTF_8).stripLeading().startsWith("<");
-                throw new RequestFailure(isHtml ? "answers with HTML or XML instead of JSON" : "answers with something that is not JSON, or is cut off");
-            }
         }
 
-        private HttpURLConnection openConnection() throws IOException, RequestFailure {
+        private HttpURLConnection openConnection() throws IOException, ApiResponse.Failure {
             var connection = (HttpURLConnection) url.openConnection();
             connection.setConnectTimeout((int) Math.min(timeoutMs, Integer.MAX_VALUE));
             connection.setReadTimeout(connection.getConnectTimeout());
             // Another server must not get the headers.
             connection.setInstanceFollowRedirects(false);
-            connection.setRequestProperty("Accept", "application/json");
+            connection.setRequestProperty("Accept", "application/json, application/x-ndjson;q=0.9");
             connection.setRequestProperty("Accept-Encoding", "gzip");
             connection.setRequestProperty("User-Agent", "sdtd-http-source");
             if (url.getUserInfo() != null) {
@@ -208,36 +203,43 @@ public final class HttpSource extends SourceConnector {
                 try {
                     connection.setRequestProperty(header.getKey(), header.getValue().toString().strip());
                 } catch (IllegalArgumentException invalid) {
-                    throw new RequestFailure("is not asked, since `header." + header.getKey() + "` is not a valid header");
+                    throw new ApiResponse.Failure("is not asked, since `header." + header.getKey() + "` is not a valid header");
                 }
             }
             return connection;
         }
 
-        private static void checkStatus(HttpURLConnection connection) throws IOException, RequestFailure {
+        private void checkStatus(HttpURLConnection connection) throws IOException, ApiResponse.Failure {
             int status = connection.getResponseCode();
             var start = "answers with status " + status;
-            if (status == 401 || status == 403) {
-                throw new RequestFailure(start + ": its key is missing or wrong");
-            } else if (status == 429) {
-                throw new RequestFailure(start + ": it gets too many requests; raise `interval`");
+            long nowMs = System.currentTimeMillis();
+            long retryAtMs = status < 400 ? 0 : ApiResponse.parseRetryAfter(connection.getHeaderField("Retry-After"), nowMs);
+            if (retryAtMs > nowMs || status == 429) {
+                var wait = retryAtMs > nowMs ? ", and is not asked again before " + Instant.ofEpochSecond(retryAtMs / 1000) + ", as it wants" : "";
+                var failure = new ApiResponse.Failure(start + wait + (status == 429 ? ": it gets too many requests; raise `interval`" : ""));
+                // An early retry would only use up more of the quota.
+                failure.retryAtMs = retryAtMs > nowMs ? retryAtMs : nowMs + intervalMs;
+                throw failure;
+            } else if (status == 401 || status == 403) {
+                throw new ApiResponse.Failure(start + ": its key is missing or wrong");
             } else if (status / 100 == 3) {
                 var target = Objects.toString(connection.getHeaderField("Location"), "").replaceFirst("(?<!/)/(?!/).*|\\?.*", "");
-                throw new RequestFailure(start + ": write the address that it redirects to as `url`" + (target.isEmpty() ? "" : ", at " + target));
+                throw new ApiResponse.Failure(start + ": write the address that it redirects to as `url`" + (target.isEmpty() ? "" : ", at " + target));
             } else if (status / 100 != 2) {
-                throw new RequestFailure(start);
+                throw new ApiResponse.Failure(start);
             }
         }
 
-        private List<SourceRecord> createRecords(JsonNode response) throws ApiElements.MissingItems {
-            var batch = elements.split(response);
+        private List<SourceRecord> createRecords(ApiResponse response) throws ApiElements.MissingItems {
+            var batch = elements.split(response.documents);
             if (batch.rejection != null) {
                 note.noteRejection(batch.rejection);
             }
-            note.noteSuccess(batch.remark);
 
             var records = new ArrayList<SourceRecord>();
             long nowMs = System.currentTimeMillis();
+            var separator = batch.remark.isEmpty() || response.remark.isEmpty() ? "" : "; ";
+            deliveries.noteSent(nowMs, batch.elements.size(), batch.remark + separator + response.remark);
             for (var element : batch.elements) {
                 records.add(new SourceRecord(partition, Map.of("time", nowMs), config.getString("topic"), null,
                     Schema.OPTIONAL_STRING_SCHEMA, element.key, Schema.STRING_SCHEMA, element.value, nowMs));

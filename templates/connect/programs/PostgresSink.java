@@ -10,6 +10,7 @@ import java.util.*;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.*;
@@ -38,8 +39,6 @@ import org.slf4j.LoggerFactory;
 public final class PostgresSink extends SinkConnector {
     private static final String DEAD_LETTERS = "errors.deadletterqueue.topic.name";
     private static final Pattern URL = Pattern.compile("postgres(?:ql)?://(?:([^:@/]*)(?::([^@]*))?@)?([^/?]+/[^?]+)(?:\\?(.*))?");
-    /** Only types to which a text can be cast in a generated column. */
-    private static final Pattern COLUMN = Pattern.compile("(text|boolean|integer|bigint|numeric|real|double precision|uuid|jsonb)(?: from (.+))?");
     private static final List<String> OWN_COLUMNS = List.of("topic", "kafka_partition", "kafka_offset", "time", "key", "value");
     private static final ConfigDef SETTINGS = new ConfigDef()
         .define("database", Type.PASSWORD, Importance.HIGH, "The database, as postgresql://USER:PASSWORD@HOST:PORT/NAME or a URL for JDBC.")
@@ -71,8 +70,8 @@ public final class PostgresSink extends SinkConnector {
             return "is a column that the table has anyway; choose another name, as in `column.OTHER: TYPE from FIELD`";
         } else if (key.startsWith("column.") && value.matches(".*\\[\\d+].*")) {
             return "must name an element of a list with dots, as in `weather.0.code`";
-        } else if (key.startsWith("column.") && !COLUMN.matcher(value).matches()) {
-            return "must be TYPE or `TYPE from FIELD`, with text, boolean, integer, bigint, numeric, real, double precision, uuid or jsonb";
+        } else if (key.startsWith("column.") && !ColumnSetting.DEFINITION.matcher(value).matches()) {
+            return "must be TYPE or `TYPE from FIELD`, with one of " + ColumnSetting.TYPES;
         }
         return null;
     }
@@ -93,12 +92,20 @@ public final class PostgresSink extends SinkConnector {
         private Connection connection;
         private long rejected, checkedAtMs, receivedAtMs;
         private final Map<TopicPartition, PartitionProgress> progress = new HashMap<>();
+        /** The columns, each with the number of rows of this task in which it is NULL. */
+        private final Map<ColumnSetting, Long> nullCounts = new LinkedHashMap<>();
+        private long rowCount;
 
         @Override
         public void start(Map<String, String> given) {
             settings = given;
             table = quoteName(settings.get("table")).replace(".", "\".\"");
             positions = table.replaceFirst("\"[^\"]+\"$", "sdtd_positions");
+            new TreeMap<>(settings).forEach((key, value) -> {
+                if (key.startsWith("column.")) {
+                    nullCounts.put(new ColumnSetting(key.substring(7), value), 0L);
+                }
+            });
             note = new TaskNote(settings);
             json.configure(Map.of("schemas.enable", "false", "decimal.format", "numeric"), false);
             try {
@@ -127,7 +134,18 @@ public final class PostgresSink extends SinkConnector {
                 throw retryLater("table " + settings.get("table") + " can't be written: " + describeError(error));
             }
             checkedAtMs = System.currentTimeMillis();
-            note.noteSuccess("");
+            note.noteSuccess(describeNulls());
+        }
+
+        /** A mistyped field is no error for PostgreSQL, so this is the only sign of it. */
+        private String describeNulls() {
+            var remarks = new StringJoiner("; ");
+            nullCounts.forEach((column, count) -> {
+                if (count > 0) {
+                    remarks.add("column " + column.name + " is NULL in " + count + " of the last " + rowCount + " rows, whose messages have no value at `" + column.field + "`");
+                }
+            });
+            return remarks.toString();
         }
 
         private void writeBatch(Collection<SinkRecord> given) throws SQLException {
@@ -276,10 +294,8 @@ public final class PostgresSink extends SinkConnector {
                         + " delete from " + positions + " where table_name = " + quoteText(table));
                 }
             }
-            for (var setting : new TreeMap<>(settings).entrySet()) {
-                if (setting.getKey().startsWith("column.")) {
-                    prepareColumn(setting.getKey().substring(7), setting.getValue());
-                }
+            for (var column : nullCounts.keySet()) {
+                prepareColumn(column);
             }
         }
 
@@ -291,13 +307,10 @@ public final class PostgresSink extends SinkConnector {
         }
 
         /** Adds a column that PostgreSQL computes from the JSON. Its comment is the setting that it was made from. */
-        private void prepareColumn(String name, String definition) throws SQLException {
-            var parts = COLUMN.matcher(definition);
-            parts.matches();
-            var path = new StringJoiner(", ", "array[", "]");
-            Arrays.stream(Objects.toString(parts.group(2), name).split("\\.")).forEach(field -> path.add(quoteText(field)));
-            var expression = "(value " + (parts.group(1).equals("jsonb") ? "#> " : "#>> ") + path + ")::" + parts.group(1);
-
+        private void prepareColumn(ColumnSetting column) throws SQLException {
+            var name = column.name;
+            var definition = column.definition;
+            var function = positions.replaceFirst("positions$", "to_" + column.type);
             try (var statement = connection.createStatement()) {
                 var found = statement.executeQuery("select col_description(attrelid, attnum) from pg_attribute where attrelid = "
                     + quoteText(table) + "::regclass and attname = " + quoteText(name));
@@ -309,10 +322,13 @@ public final class PostgresSink extends SinkConnector {
                     return;
                 }
 
+                if (column.needsFunction() && isMissing("to_regprocedure", function + "(jsonb)")) {
+                    statement.execute(column.formatFunction(function));
+                }
                 // This rewrites the table, which can take long.
                 connection.setNetworkTimeout(Runnable::run, 0);
-                statement.execute("alter table " + table + " add column " + quoteName(name) + " " + parts.group(1) + " generated always as ("
-                    + expression + ") stored; comment on column " + table + "." + quoteName(name) + " is " + quoteText(definition));
+                statement.execute("alter table " + table + " add column " + quoteName(name) + " " + column.type + " generated always as ("
+                    + column.formatExpression(function) + ") stored; comment on column " + table + "." + quoteName(name) + " is " + quoteText(definition));
                 connection.setNetworkTimeout(Runnable::run, 30_000);
             } catch (SQLException error) {
                 // Waiting would not help, and a task that fails gets its earlier settings back.
@@ -346,10 +362,12 @@ public final class PostgresSink extends SinkConnector {
 
         private void insert(List<SinkRecord> records) throws SQLException {
             // `do nothing` would not wait for a standby, and the first attempt may have ended during that wait.
-            var sql = "insert into " + table + " (topic, kafka_partition, kafka_offset, time, key, value)"
+            var sql = "with written as (insert into " + table + " (topic, kafka_partition, kafka_offset, time, key, value)"
                 + " select topic, number, place, timestamptz 'epoch' + ms * interval '1 millisecond', key, convert_from(value, 'UTF8')::jsonb"
                 + " from unnest(?, ?, ?, ?, ?, ?) as message (topic, number, place, ms, key, value)"
-                + " on conflict (topic, kafka_partition, kafka_offset, time) do update set key = excluded.key";
+                + " on conflict (topic, kafka_partition, kafka_offset, time) do update set key = excluded.key returning *)"
+                + " select count(*)" + nullCounts.keySet().stream().map(column -> ", count(" + quoteName(column.name) + ")").collect(Collectors.joining())
+                + " from written";
             try (var statement = connection.prepareStatement(sql)) {
                 statement.setArray(1, connection.createArrayOf("text", records.stream().map(SinkRecord::originalTopic).toArray(String[]::new)));
                 statement.setArray(2, connection.createArrayOf("int4", records.stream().map(SinkRecord::originalKafkaPartition).toArray(Integer[]::new)));
@@ -357,7 +375,13 @@ public final class PostgresSink extends SinkConnector {
                 statement.setArray(4, connection.createArrayOf("int8", records.stream().map(Writer::timestampOf).toArray(Long[]::new)));
                 statement.setArray(5, connection.createArrayOf("text", records.stream().map(Writer::readKey).toArray(String[]::new)));
                 statement.setArray(6, connection.createArrayOf("bytea", records.stream().map(this::readValue).toArray(byte[][]::new)));
-                statement.executeUpdate();
+                var counts = statement.executeQuery();
+                counts.next();
+                rowCount += counts.getLong(1);
+                int index = 2;
+                for (var column : nullCounts.entrySet()) {
+                    column.setValue(column.getValue() + counts.getLong(1) - counts.getLong(index++));
+                }
             }
         }
 
@@ -466,7 +490,7 @@ public final class PostgresSink extends SinkConnector {
         return '"' + name.replace("\"", "\"\"") + '"';
     }
 
-    private static String quoteText(String text) {
+    static String quoteText(String text) {
         return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'";
     }
 

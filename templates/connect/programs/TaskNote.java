@@ -9,13 +9,15 @@ final class TaskNote {
     static final String TASK_NUMBER = "task.number";
     /** For how long after a bad message a task counts as rejecting. */
     private static final long REJECTING_MS = 600_000;
+    /** How long Kafka may take to acknowledge a message. A new leader of its partition is elected sooner. */
+    private static final long MAX_UNACKNOWLEDGED_MS = 20_000;
     private static final Map<String, TaskNote> NOTES = new ConcurrentHashMap<>();
 
     private final String task;
     private String state = "unassigned";
     private String cause = "it has just started";
     private String rejection = "";
-    private long rejectedAtMs;
+    private long rejectedAtMs, unacknowledgedSinceMs;
 
     TaskNote(Map<String, String> settings) {
         task = settings.get("name") + "/" + settings.get(TASK_NUMBER);
@@ -29,11 +31,16 @@ final class TaskNote {
     }
 
     private synchronized Map<String, String> describe() {
+        // The task itself can't notice this: Connect blocks it while the producer's buffer is full.
+        long waitedMs = unacknowledgedSinceMs == 0 ? 0 : System.currentTimeMillis() - unacknowledgedSinceMs;
+        if (waitedMs > MAX_UNACKNOWLEDGED_MS) {
+            return Map.of("state", "retrying", "detail", "Kafka has not acknowledged its messages for " + waitedMs / 1000 + " s: `sdtd topics list` shows whether the topic takes writes");
+        }
         if (!state.equals("running")) {
             return Map.of("state", state, "detail", cause);
         }
         boolean isRecent = System.currentTimeMillis() - rejectedAtMs < REJECTING_MS;
-        return Map.of("state", isRecent ? "rejecting" : state, "detail", rejection.isEmpty() ? cause : rejection);
+        return Map.of("state", isRecent ? "rejecting" : state, "detail", rejection.isEmpty() || cause.isEmpty() ? rejection + cause : rejection + "; " + cause);
     }
 
     /** Notes that data flow, with a remark that may be empty. */
@@ -56,6 +63,11 @@ final class TaskNote {
     synchronized void noteRejection(String text) {
         rejection = text;
         rejectedAtMs = System.currentTimeMillis();
+    }
+
+    /** Notes when the oldest message that Kafka has not acknowledged was sent, in milliseconds since 1970; 0 if there is none. */
+    synchronized void noteUnacknowledgedSince(long timeMs) {
+        unacknowledgedSinceMs = timeMs;
     }
 
     /** The task may stop after its successor has started. */

@@ -1,16 +1,16 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import java.util.List;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
 
 class ApiElementsTest {
     private static ApiElements.Batch split(ApiElements elements, String response) throws Exception {
-        return elements.split(new ObjectMapper().readTree(response.replace('\'', '"')));
+        return elements.split(new ApiResponse(response.replace('\'', '"').getBytes(UTF_8), null).documents);
     }
 
     private static List<String> keysOf(ApiElements.Batch batch) {
@@ -45,6 +45,18 @@ class ApiElementsTest {
         split(elements, "[{'id': 1}, {'id': 2}]");
         assertEquals(List.of("3"), keysOf(split(elements, "[{'id': 2}, {'id': 3}]")));
         assertEquals(List.of("1"), keysOf(split(elements, "[{'id': 1}, {'id': 2}]")));
+    }
+
+    @Test
+    void eachLineOfJsonLinesIsAnElement() throws Exception {
+        var batch = split(new ApiElements("", List.of(), false, 1000), "{'id': 1}\n[2, 3]\n");
+        assertEquals(List.of("{\"id\":1}", "[2,3]"), batch.elements.stream().map(element -> element.value).collect(Collectors.toList()));
+    }
+
+    @Test
+    void aLoneSurrogateIsEscapedAndAPairIsKept() throws Exception {
+        var batch = split(new ApiElements("", List.of(), false, 1000), "{'cut': '\\ud83d\\ude00\\ud83d'}");
+        assertEquals("{\"cut\":\"\ud83d\ude00\\ud83d\"}", batch.elements.get(0).value);
     }
 
     @Test

@@ -44,6 +44,12 @@ class ConnectorSettingsTest {
     }
 
     @Test
+    void aDotInAFieldSeparatesNamesOrIsPartOfOne() {
+        assertEquals("[[a.pm2.5], [a, pm2.5], [a, pm2, 5], [a.pm2, 5]]", ColumnSetting.listReadings("a.pm2.5").toString());
+        assertEquals(2, ColumnSetting.listReadings("a.b.c.d.e.f.g").size());
+    }
+
+    @Test
     void aKeyThatPostgresqlCannotStoreAsTextBecomesHexadecimal() {
         assertEquals("é", readKey(0xc3, 0xa9));
         assertEquals("\\xff61", readKey(0xff, 'a'));

@@ -9,5 +9,9 @@ run dfs -rm -skipTrash $file >/dev/null
 told=$(run fsck /)
 case $told in
     *"is HEALTHY"*) echo "a file written and read; $(printf '%s\n' "$told" | sed -n 's/^ *Total files:[[:space:]]*/files: /p' | head -n 1)" ;;
+    *"is CORRUPT"*)
+        echo "blocks are missing or corrupt: \`hdfs fsck / -list-corruptfileblocks\` names their files. Restore a backup, or delete them with \`hdfs fsck / -delete\`"
+        exit 1
+        ;;
     *) printf '%s\n' "$told" | tail -n 1; exit 1 ;;
 esac

@@ -11,6 +11,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.PrintStream;
+import java.security.MessageDigest;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -26,12 +27,13 @@ import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.hdfs.DistributedFileSystem;
 import org.apache.hadoop.hdfs.HdfsConfiguration;
 import org.apache.hadoop.hdfs.client.HdfsDataInputStream;
+import org.apache.hadoop.io.IOUtils;
 
 /**
  * The backup hook for the files in HDFS: HdfsBackup dump|count|stage|swap|discard EXCLUDED-PATH…
  *
  * <p>A dump has a {@link DumpedEntry} for each directory and file, parents first, and then the line END. A file's content
- * follows its line. Hadoop's own shell can't put many files into one stream.
+ * follows its line, and then a line that says whether it could be read. Hadoop's own shell can't put many files into one stream.
  */
 public final class HdfsBackup {
     private static final Path ROOT = new Path("/");
@@ -41,6 +43,9 @@ public final class HdfsBackup {
     private static final Duration MAX_SNAPSHOT_AGE = Duration.ofHours(48);
     private static final Duration SAFE_MODE_TIMEOUT = Duration.ofSeconds(90);
     private static final int BUFFER_BYTES = 1 << 16;
+    private static final String COMPLETE = "COMPLETE";
+    /** The content before this line is padded with zeros, and is not restored. */
+    private static final String UNREADABLE = "UNREADABLE";
 
     private interface EntryVisitor {
         void visit(String path, FileStatus status) throws Exception;
@@ -65,8 +70,8 @@ public final class HdfsBackup {
         try {
             var scope = new BackupScope(List.of(arguments).subList(1, arguments.length), StagedFiles.WORK);
             new HdfsBackup((DistributedFileSystem) FileSystem.get(configuration), scope).run(arguments[0]);
-        } catch (IOException error) {
-            System.err.println(summarize(error));
+        } catch (IOException | Refusal error) {
+            System.err.println(DumpStream.summarize(error));
             System.exit(2);
         }
     }
@@ -125,31 +130,62 @@ public final class HdfsBackup {
         entry.group = status.getGroup();
         entry.permission = status.getPermission().toShort();
         entry.modified = status.getModificationTime();
+        entry.blockSize = status.getBlockSize();
         if (status.hasAcl()) {
-            System.err.println("@warning the ACL of " + DumpedEntry.encode(path) + " is left out");
+            System.err.println("@warning the ACL of " + DumpedEntry.display(path) + " is left out");
         }
         if (!entry.isFile) {
-            writeEntry(entry, InputStream.nullInputStream(), dump);
+            dump.write(entry.format().getBytes(UTF_8));
+            // A restore does not replace a directory in which services work, so its attributes may differ afterwards.
+            if (!scope.isAncestorOfExcluded(path)) {
+                openDigest(path).write(entry.formatForDigest().getBytes(UTF_8));
+            }
             return;
         }
 
-        // A file can only be left out before its line is written. If it is deleted later, the dump fails.
-        try (var content = (HdfsDataInputStream) unlessDeleted(root, () -> files.open(status.getPath()))) {
-            if (content != null) {
-                // The NameNode does not know the length of a file that is still open.
-                entry.length = content.getVisibleLength();
-                countFile(path, entry.length);
-                writeEntry(entry, content, dump);
+        HdfsDataInputStream content = null;
+        IOException failure = null;
+        try {
+            content = (HdfsDataInputStream) unlessDeleted(root, () -> files.open(status.getPath()));
+            if (content == null) {
+                return;
             }
+            // The client would try such a block again for many seconds.
+            if (content.getAllBlocks().stream().anyMatch(block -> block.isCorrupt() || block.getLocations().length == 0)) {
+                throw new IOException("a block is missing or corrupt");
+            }
+            // The NameNode does not know the length of a file that is still open.
+            entry.length = content.getVisibleLength();
+        } catch (IOException error) {
+            failure = error;
         }
-    }
 
-    private void writeEntry(DumpedEntry entry, InputStream content, OutputStream dump) throws Exception {
         dump.write(entry.format().getBytes(UTF_8));
-        // A restore does not replace a directory in which services work, so its attributes may differ afterwards.
-        var digest = scope.isAncestorOfExcluded(entry.path) ? OutputStream.nullOutputStream() : openDigest(entry.path);
-        digest.write(entry.formatForDigest().getBytes(UTF_8));
-        copyContent(content, entry, dump, digest);
+        var hash = MessageDigest.getInstance("SHA-256");
+        for (long left = entry.length; left > 0; ) {
+            int count = (int) Math.min(left, buffer.length);
+            try {
+                if (failure == null) {
+                    content.readFully(buffer, 0, count);
+                }
+            } catch (IOException error) {
+                failure = error;
+                Arrays.fill(buffer, (byte) 0);
+            }
+            dump.write(buffer, 0, count);
+            hash.update(buffer, 0, count);
+            left -= count;
+        }
+        IOUtils.closeStream(content);
+
+        dump.write(((failure == null ? COMPLETE : UNREADABLE) + "\n").getBytes(UTF_8));
+        if (failure != null) {
+            System.err.println("@failed the file " + DumpedEntry.display(path) + " can't be read: " + DumpStream.summarize(failure));
+            return;
+        }
+        countFile(path, entry.length);
+        openDigest(path).write(entry.formatForDigest().getBytes(UTF_8));
+        openDigest(path).write(hash.digest());
     }
 
     /** Returns null if the path of a request has been deleted since it was listed, which only live files may be. */
@@ -171,8 +207,12 @@ public final class HdfsBackup {
             var entry = DumpedEntry.parse(line);
             var path = new Path(StagedFiles.STAGED + entry.path);
             if (entry.isFile) {
-                try (var output = files.create(path)) {
-                    copyContent(dump, entry, output);
+                try (var output = files.create(path, true, BUFFER_BYTES, files.getDefaultReplication(path), entry.blockSize)) {
+                    IOUtils.copyBytes(dump, output, entry.length, false);
+                }
+                if (!readLine(dump).equals(COMPLETE)) {
+                    files.delete(path, false);
+                    continue;
                 }
                 files.setTimes(path, entry.modified, -1);
             } else {
@@ -219,7 +259,7 @@ public final class HdfsBackup {
             files.createSnapshot(ROOT, name);
             return SNAPSHOTS + "/" + name;
         } catch (IOException refused) {
-            System.err.println("@warning files that change during the backup can be missing, since there is no snapshot: " + summarize(refused));
+            System.err.println("@warning files that change during the backup can be missing, since there is no snapshot: " + DumpStream.summarize(refused));
             return "";
         }
     }
@@ -259,7 +299,7 @@ public final class HdfsBackup {
                 files.disallowSnapshot(ROOT);
             }
         } catch (IOException error) {
-            System.err.println("@warning the snapshot " + name + " may be left: " + summarize(error));
+            System.err.println("@warning the snapshot " + name + " may be left: " + DumpStream.summarize(error));
         }
     }
 
@@ -274,20 +314,7 @@ public final class HdfsBackup {
     }
 
     private static String nameCount(String path, String unit) {
-        return DumpedEntry.encode(BackupScope.topLevelOf(path)) + " " + unit;
-    }
-
-    private void copyContent(InputStream input, DumpedEntry entry, OutputStream... outputs) throws IOException {
-        for (long left = entry.length; left > 0; ) {
-            int count = input.read(buffer, 0, (int) Math.min(left, buffer.length));
-            if (count < 0) {
-                throw new EOFException("the content of " + entry.path + " ends too early");
-            }
-            for (var output : outputs) {
-                output.write(buffer, 0, count);
-            }
-            left -= count;
-        }
+        return DumpedEntry.display(BackupScope.topLevelOf(path)) + " " + unit;
     }
 
     private static String readLine(InputStream dump) throws IOException {
@@ -298,10 +325,5 @@ public final class HdfsBackup {
             }
         }
         return line.toString();
-    }
-
-    /** Returns the message without the NameNode's stack trace, which follows its first line. */
-    private static String summarize(IOException error) {
-        return String.valueOf(error.getMessage()).lines().findFirst().orElse(error.toString());
     }
 }

@@ -5,7 +5,7 @@ import org.junit.jupiter.api.Test;
 class DumpedEntryTest {
     @Test
     void oddNamesAndTheStickyBitRoundTrip() {
-        var line = "DIRECTORY /a%20b/%2B%2A~%25%0A%C3%A9 j%40x users 1777 1700000000000 0";
+        var line = "DIRECTORY /a%20b/%2B%2A~%25%0A%C3%A9 j%40x users 1777 1700000000000 0 0";
         var entry = DumpedEntry.parse(line);
         assertEquals("/a b/+*~%\né", entry.path);
         assertEquals("j@x", entry.owner);
@@ -15,6 +15,6 @@ class DumpedEntryTest {
 
     @Test
     void digestIgnoresTheModificationTime() {
-        assertEquals("FILE /a u g 644 5000000000\n", DumpedEntry.parse("FILE /a u g 644 17 5000000000").formatForDigest());
+        assertEquals("FILE /a u g 644 5000000000 1048576\n", DumpedEntry.parse("FILE /a u g 644 17 5000000000 1048576").formatForDigest());
     }
 }

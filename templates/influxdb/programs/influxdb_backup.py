@@ -40,6 +40,10 @@ EXPIRY_MARGIN = 60
 STAGED = "sdtd_staged_"
 
 
+class QueryError(Exception):
+    """The server has refused a statement, or has not answered it completely."""
+
+
 @functools.cache
 def read_settings() -> dict[str, str]:
     """Returns the server's `address`, and the `password` of its administrator."""
@@ -64,10 +68,10 @@ def query_series(statement: str, database: str = "") -> Iterator[dict[str, Any]]
         answer = json.loads(line)
         result = answer.get("results", [answer])[0]
         if "error" in result:
-            sys.exit(f"InfluxDB refused `{statement}`: {result['error']}")
+            raise QueryError(f"InfluxDB refused `{statement}`: {result['error']}")
         yield from result.get("series", [])
     if result.get("partial"):
-        sys.exit(f"the answer to `{statement}` is not complete")
+        raise QueryError(f"the answer to `{statement}` is not complete")
 
 
 def query_rows(statement: str, database: str = "") -> list[Row]:
@@ -139,8 +143,11 @@ def read_chunks(database: str, own_name: str) -> Iterator[Chunk]:
             if len(set(types[field])) > 1:
                 report("warning", f"{database}.{name}.{field} has several types; it is saved as {field_type}")
         columns = ", ".join(quote(field) + "::field" for field, _ in fields)
-        for series in query_series(f"SELECT {columns} FROM {quote(policy, name)} {ALL_TIMES} GROUP BY *", database):
-            yield {"measurement": [own_name, policy, name], "tags": series.get("tags", {}), "fields": fields, "rows": series["values"]}
+        try:
+            for series in query_series(f"SELECT {columns} FROM {quote(policy, name)} {ALL_TIMES} GROUP BY *", database):
+                yield {"measurement": [own_name, policy, name], "tags": series.get("tags", {}), "fields": fields, "rows": series["values"]}
+        except QueryError as error:
+            report("failed", f"the measurement {own_name}.{name} can't be read to its end: {error}")
 
 
 def dump() -> None:
@@ -281,5 +288,7 @@ ACTIONS: dict[str, Callable[[], object]] = {
 if __name__ == "__main__":
     try:
         ACTIONS[sys.argv[1]]()
+    except QueryError as error:
+        sys.exit(str(error))
     except (OSError, http.client.HTTPException) as error:
         sys.exit(f"the connection to InfluxDB or to sdtd failed: {error}")

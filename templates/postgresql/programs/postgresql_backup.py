@@ -18,12 +18,13 @@ import re
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, BinaryIO
 
 # These come with Patroni.
 import psycopg2
 import yaml
+from psycopg2.errorcodes import UNDEFINED_TABLE
 from psycopg2.extensions import cursor as Cursor
 
 from backup_report import RecordSum, report
@@ -159,15 +160,42 @@ class ScriptReader:
         sys.exit("the dump ends within a table")
 
 
-def dump_database(write: Write, database: str, name: str, options: list[str]) -> None:
+def find_unreadable_tables(database: str) -> list[str]:
+    """Reports and returns the tables with a damaged page or a lost file. pg_dump would end at the first of them."""
+    cursor, unreadable = connect(database), []
+    for table, _ in query(cursor, TABLES):
+        try:
+            # A whole row also needs its large values, which are in another file.
+            query(cursor, f"select sum(pg_column_size(row(sdtd_row.*))) from only {table} as sdtd_row")
+        except psycopg2.Error as error:
+            # The classes for errors of the system and of the data's own structure.
+            if (error.pgcode or "").startswith(("58", "XX")):
+                report("failed", f"the table {database}.{table} can't be read, and is saved without rows: {error.diag.message_primary}")
+                unreadable.append(table)
+            elif error.pgcode != UNDEFINED_TABLE:
+                raise
+    return unreadable
+
+
+def relax_foreign_key(line: bytes, unreadable: Sequence[str]) -> bytes:
+    """Lets a foreign key accept the rows that refer to a table which comes back empty."""
+    is_key = line.startswith(b"    ADD CONSTRAINT ") and line.endswith(b";\n") and not line.endswith(b" NOT VALID;\n")
+    if is_key and any(f" REFERENCES {table}(".encode() in line for table in unreadable):
+        return line[:-2] + b" NOT VALID;\n"
+    return line
+
+
+def dump_database(write: Write, database: str, name: str, options: list[str], unreadable: Sequence[str] = ()) -> None:
     """Passes pg_dump's output to `write`, and reports the rows of each table as those of the database `name`."""
+    options = options + [f"--exclude-table-data={table}" for table in unreadable]
     of_extensions = {table for table, is_of_extension in query(connect(database), TABLES) if is_of_extension}
     script = ScriptReader(read_output(database, "pg_dump", "--no-tablespaces", "--no-subscriptions", *options))
     for line, table in script:
-        write(line)
         if not table:
+            write(relax_foreign_key(line, unreadable))
             continue
 
+        write(line)
         rows = copy_rows(write, script.read_rows(), parse_copy(line)[1])
         if table not in of_extensions:
             report("count", rows, f"{name}.{table}")
@@ -199,13 +227,21 @@ def dump() -> None:
 
     dump_roles(output)
     for database, quoted in list_databases():
+        try:
+            unreadable = find_unreadable_tables(database)
+        except psycopg2.Error as error:
+            if database == OWN_DATABASE:
+                raise
+            report("failed", f"the database {database} can't be read: {error}")
+            continue
+
         output.write(f"\\connect {OWN_DATABASE}\n".encode())
         if database == OWN_DATABASE:
             options = ["--clean", "--if-exists", "--exclude-table", CHECK_TABLE]
         else:
             options = ["--create"]
             output.write(f"DROP DATABASE IF EXISTS {quoted} WITH (FORCE);\n".encode())
-        dump_database(output.write, database, database, options)
+        dump_database(output.write, database, database, options, unreadable)
         output.write(b"ANALYZE;\n")
     output.flush()
 
@@ -362,7 +398,11 @@ def count_rows() -> None:
         cursor = connect(database)
         for table, is_of_extension in query(cursor, TABLES):
             if not is_of_extension and (database, table) != (OWN_DATABASE, CHECK_TABLE):
-                report("count", query(cursor, f"select count(*) from only {table}")[0][0], f"{database}.{table}")
+                try:
+                    count = query(cursor, f"select count(*) from only {table}")[0][0]
+                except psycopg2.DatabaseError:
+                    count = 1  # a damaged table must not pass for an empty one, nor keep a restore from replacing it
+                report("count", count, f"{database}.{table}")
 
 
 if __name__ == "__main__":

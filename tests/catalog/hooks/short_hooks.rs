@@ -148,9 +148,11 @@ esac
 fn the_hdfs_smoke_test_writes_reads_and_removes_a_file() {
     let good = "Status: HEALTHY\n Total files:\t7\nThe filesystem under path '/' is HEALTHY\n";
     let bad = "The filesystem under path '/' is CORRUPT\n";
+    let corrupt = "blocks are missing or corrupt: `hdfs fsck / -list-corruptfileblocks` names their files. \
+                   Restore a backup, or delete them with `hdfs fsck / -delete`";
     let cases = [
         (good, "none", 0, "a file written and read; files: 7"),
-        (bad, "none", 1, "The filesystem under path '/' is CORRUPT"),
+        (bad, "none", 1, corrupt),
         (good, "full", 1, "no room"),
         (good, "damaged", 2, "what was written is not what is read: "),
     ];

@@ -19,7 +19,6 @@ connectors:
   good:
     class: HttpSource
     config: { url: "http://10.77.0.3:8100/", items: results, key: id, changes_only: true, interval: 1s, topic: answers }
-  large: { class: HttpSource, config: { url: "http://10.77.0.3:8100/large", topic: answers } }
   locked:
     class: HttpSource
     config: { url: "http://10.77.0.3:8100/locked", header.Authorization: "Bearer ${API_KEY}", topic: unlocked }
@@ -28,6 +27,7 @@ const FAILING: &str = r#"
   down: { class: HttpSource, config: { url: "http://10.77.0.3:8101/", topic: answers } }
   slow: { class: HttpSource, config: { url: "http://10.77.0.3:8100/slow", timeout: 1s, topic: answers } }
   html: { class: HttpSource, config: { url: "http://10.77.0.3:8100/html?key=${API_KEY}", topic: answers } }
+  large: { class: HttpSource, config: { url: "http://10.77.0.3:8100/large", topic: answers } }
   no-class: { class: FileStreamSource, config: { file: /etc/connect/values.properties, topic: answers } }
   no-unit: { class: HttpSource, config: { url: "http://10.77.0.3:8100/", interval: 5, topic: answers } }
 "#;

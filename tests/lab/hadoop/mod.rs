@@ -331,11 +331,31 @@ fn replace_journal_node_host(lab: &mut Lab, cli: &Cli, path: &Path) {
         return;
     };
 
+    // A writer's own DataNode gets the first replica.
+    let hdfs = "HADOOP_USER_NAME=hdfs /opt/hadoop/bin/hdfs dfs";
+    lab.on(
+        host,
+        &format!("echo once | {hdfs} -Ddfs.replication=1 -put - /once"),
+    );
+    cli.run(&[
+        "restart",
+        "--only",
+        "hdfs.datanode",
+        path_str(path),
+        "--yes",
+    ])
+    .assert_code(6)
+    .assert_contains(&["/once", "--accept-unavailable"]);
+
     lab.run(&["kill", host]);
     super::replace::boot_with_empty_disk(lab, host);
-    let output = cli
-        .run(&["replace", host, path_str(path), "--yes"])
-        .assert_success();
+    let replace = ["replace", host, path_str(path), "--yes"];
+    cli.run(&replace)
+        .assert_code(6)
+        .assert_contains(&["/once", "--accept-loss hdfs"]);
+    let other = HOSTS.into_iter().find(|other| *other != host).unwrap();
+    lab.on(other, &format!("{hdfs} -rm -skipTrash /once"));
+    let output = cli.run(&replace).assert_success();
     report_progress(&format!(
         "stack: {host} replaced in {:.1} s",
         output.took.as_secs_f64()

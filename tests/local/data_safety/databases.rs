@@ -28,6 +28,8 @@ pub fn odd_databases_are_restored_and_rejected_settings_are_named() {
         checks_that_read_other_tables_come_back,
         random_tables_come_back_the_same,
         a_refused_dump_and_a_killed_restore_leave_the_live_data,
+        a_damaged_table_is_named_and_does_not_cost_the_others,
+        a_one_time_job_runs_again_if_a_restore_has_undone_it,
         a_rejected_value_fails_the_deploy_and_servers_still_start,
         a_missing_library_fails_the_deploy_and_is_soon_corrected,
     ]);
@@ -180,6 +182,46 @@ END
         [bench.output(count), bench.output(staged)],
         ["50000\n", "0\n"]
     );
+}
+
+fn a_damaged_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
+    bench.output(
+        r#"sql <<'END'
+        create table "Lost" (id int primary key); insert into "Lost" values (1);
+        create table refers (id int references "Lost"); insert into refers values (1); checkpoint;
+END
+        file=$(echo "select current_setting('data_directory') || '/' || pg_relation_filepath('\"Lost\"')" | sql); rm "$file""#,
+    );
+
+    let backup = bench.run("sdtd backup --to damaged").assert_code(1);
+    backup.assert_contains(&[r#"the table app.public."Lost" can't be read"#]);
+    let restore = "echo 'delete from refers' | sql; sdtd restore --from damaged --replace --yes";
+    bench
+        .run(restore)
+        .assert_success()
+        .assert_contains(&["what it has overwritten is kept"]);
+    assert_eq!(
+        bench.output(r#"echo 'table refers; table "Lost"' | sql"#),
+        "1\n"
+    );
+}
+
+fn a_one_time_job_runs_again_if_a_restore_has_undone_it(bench: &Bench) {
+    bench.output("echo 'create table books (id int); alter table books owner to app' | sql; sdtd backup --to unmigrated; mkdir -p migration; echo >migration/file");
+    let job = r#"apps:
+  migrate: { from: migration, run: 'psql "$DATABASE" -c "alter table books add title text"', runs: once, on: [n1], env: { DATABASE: "${postgresql.servers}" } }"#;
+    bench.write_inventory(&format!("{}\n{job}", services("")));
+    bench.output("sdtd deploy --yes; sleep 1; sdtd backup --to migrated");
+
+    // The job fails if it runs on the migrated table.
+    for backup in ["migrated", "unmigrated"] {
+        bench.output(&format!(
+            "sdtd restore --from {backup} --only postgresql --replace --yes"
+        ));
+        bench.output("echo 'select title from books' | sql");
+    }
+    bench.write_inventory(&services(""));
+    bench.output("sdtd deploy --yes");
 }
 
 fn a_rejected_value_fails_the_deploy_and_servers_still_start(bench: &Bench) {

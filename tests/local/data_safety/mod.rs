@@ -2,7 +2,10 @@
 //! what sdtd says of it is true. Independent clients write the data and read them back.
 
 pub mod apps;
+pub mod connectors;
 pub mod databases;
+pub mod hadoop;
+pub mod keyspaces;
 pub mod topics;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,6 +13,7 @@ use std::path::PathBuf;
 
 use super::{DestroyOnDrop, address, cluster_index};
 use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
+use crate::support::dashboard::wait_for;
 use crate::support::harness::report_progress;
 
 const ROUND_TRIP: &str = "sdtd backup --to bk; sdtd restore --from bk --replace --yes";
@@ -63,7 +67,7 @@ impl Bench {
     fn run(&self, script: &str) -> CommandOutput {
         run_with_timeout(
             &mut self.cli.shell(&format!("{}\n{script}", self.prelude)),
-            400,
+            900,
         )
     }
 
@@ -72,10 +76,27 @@ impl Bench {
         self.run(script).assert_success().stdout
     }
 
+    /// Waits until a script prints the same here as on another cluster, and returns that. The two
+    /// outputs may differ for a moment while records expire.
+    #[track_caller]
+    fn wait_until_same_as(&self, other: &Self, script: &str) -> String {
+        wait_for("both clusters have the same data", 120, || {
+            let [own, others] = [self, other].map(|bench| bench.output(script));
+            let mut pairs = own.lines().zip(others.lines());
+            let difference = format!("{:?}", pairs.find(|(own, others)| own != others));
+            (own == others).then_some(own).ok_or(difference)
+        })
+    }
+
     /// Runs cases on one cluster, to save its start. One that fails does not hide the others.
+    /// `SDTD_CASE=a,b` selects those with such a part in their names.
     fn run_cases(&self, cases: &[Case]) {
         let mut failed = Vec::new();
+        let only = std::env::var("SDTD_CASE").unwrap_or_default();
         for (name, case) in cases {
+            if !only.is_empty() && !only.split(',').any(|part| name.contains(part)) {
+                continue;
+            }
             let result = catch_unwind(AssertUnwindSafe(|| case(self)));
             report_progress(&format!(
                 "{name}: {}",

@@ -17,7 +17,7 @@ use crate::diagnostics::nearest::quote_for_message;
 use crate::model::cluster::{Cluster, Service};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// One `config:` map of a service, a host or a topic.
+/// One `config:` map of a service, a host or a topic, or one entry of a `map` setting.
 struct ConfigScope<'a> {
     keys_of: KeyScope,
     node: &'a YamlNode,
@@ -52,6 +52,7 @@ pub(super) fn check_key_rules(
         }
 
         let mut scopes = config_scopes(service, root);
+        scopes.extend(entry_scopes(service, folder, root));
         if folder.descriptor.topics.is_some() {
             scopes.extend(topic_scopes(cluster, root));
         }
@@ -123,6 +124,26 @@ fn config_scopes<'a>(service: &Service, root: &'a YamlNode) -> Vec<ConfigScope<'
                 node,
                 config,
             });
+        }
+    }
+    scopes
+}
+
+fn entry_scopes<'a>(
+    service: &Service,
+    folder: &ServiceFolder,
+    root: &'a YamlNode,
+) -> Vec<ConfigScope<'a>> {
+    let mut scopes = Vec::new();
+    for setting in folder.descriptor.settings.keys() {
+        let entries = service.settings.get(setting).and_then(Json::as_object);
+        for entry in entries.into_iter().flat_map(serde_json::Map::keys) {
+            let path = ["services", service.name.as_str(), setting, entry];
+            scopes.extend(root.find_path(&path).map(|node| ConfigScope {
+                keys_of: KeyScope::Entries,
+                node,
+                config: BTreeMap::new(),
+            }));
         }
     }
     scopes

@@ -97,6 +97,8 @@ pub struct DesiredInitStep {
     pub each_folder: bool,
     /// Whether it runs only once all members are ready.
     pub after_start: bool,
+    /// The template of the file after whose change it is repeated.
+    pub again_after: Option<String>,
     /// Whether it is repeated although it was done before.
     pub again: bool,
 }

@@ -77,6 +77,16 @@ impl RoleContext<'_> {
         let certificate = certificate_step(cluster, desired, facts);
         found.steps.steps.extend(certificate);
 
+        // Before any file is written, so that the step still runs after an interruption.
+        for once in &desired.init_steps {
+            if once.after_start
+                && facts.markers.contains(&once.marker)
+                && self.repeats_init_step(desired, once)
+            {
+                found.steps.steps.push(Step::remove(once.marker.clone()));
+            }
+        }
+
         // A file that loses a pinned setting is written after the unit, which names the new
         // version.
         let (after_unit, before_unit): (Vec<_>, Vec<_>) = desired
@@ -135,6 +145,15 @@ impl RoleContext<'_> {
         })
     }
 
+    /// Whether an initialization step runs even if its marker says that it is done.
+    pub(super) fn repeats_init_step(
+        &self,
+        desired: &DesiredInstance,
+        once: &DesiredInitStep,
+    ) -> bool {
+        once.again || self.stage.is_reinitialized(&desired.member.id)
+    }
+
     /// Adds the initialization steps that an instance needs before its start. Those that need all
     /// members to be ready are in `joint_initialization.rs`.
     fn push_init_steps(
@@ -149,7 +168,7 @@ impl RoleContext<'_> {
 
         for once in desired.init_steps.iter().filter(|once| !once.after_start) {
             if facts.markers.contains(&once.marker) {
-                if !once.again && !is_reinitialized {
+                if !self.repeats_init_step(desired, once) {
                     steps.unchanged += 1;
                     continue;
                 }

@@ -20,11 +20,20 @@ impl RoleContext<'_> {
             let steps: Vec<Step> = desired
                 .init_steps
                 .iter()
-                .filter(|once| once.after_start && !facts.markers.contains(&once.marker))
+                .filter(|once| once.after_start)
+                .filter(|once| {
+                    !facts.markers.contains(&once.marker) || self.repeats_init_step(desired, once)
+                })
                 .map(|once| init_step(desired, once))
                 .collect();
             if !steps.is_empty() {
-                batches.push(instance_batch(&desired.member, "it is new", steps));
+                let has_changed = desired.init_steps.iter().any(|once| once.again);
+                let because = if has_changed {
+                    "its settings"
+                } else {
+                    "it is new"
+                };
+                batches.push(instance_batch(&desired.member, because, steps));
             }
         }
 

@@ -52,25 +52,12 @@ pub(crate) fn topics_to_record(input: PlanInput<'_>) -> BTreeSet<String> {
 
 /// Returns the keys of topics that the hosts' records name at the start or the end of a stage.
 ///
-/// They follow the inventory at the same times as the topics. A key that has left it is only
-/// forgotten once it is reset, so that an interrupted run still finds it.
+/// A key is recorded even if its topic has that value already, or it could never be reset. A key
+/// that has left the inventory is only forgotten once it is reset, so that an interrupted run still
+/// finds it.
 pub(crate) fn topic_keys_to_record(input: PlanInput<'_>, is_stage_end: bool) -> TopicKeys {
     let mut keys = recorded_topic_keys(input);
     let topics = &input.cluster.topics;
-    let is_listed = |name: &String, key: &String| {
-        topics
-            .get(name)
-            .is_some_and(|topic| topic.config.contains_key(key))
-    };
-    let has_unlisted = keys
-        .iter()
-        .any(|(name, keys)| keys.iter().any(|key| !is_listed(name, key)));
-    let is_of_earlier_version =
-        valid_records(input.cluster, input.facts).any(|record| record.services.is_empty());
-    if !has_new_topics(input) && !has_unlisted && !is_of_earlier_version {
-        return keys;
-    }
-
     let mut pending = TopicKeys::new();
     for change in topic_changes(input) {
         match change {

@@ -358,6 +358,7 @@ impl RenderContext<'_> {
                 within: step.within,
                 each_folder: step.each_folder,
                 after_start: step.after_start,
+                again_after: step.again_after.clone(),
                 again: false,
             })
             .collect()

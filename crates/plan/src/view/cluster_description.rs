@@ -156,6 +156,7 @@ fn remove_hook_probes(status: &mut StatusProbes, member: Option<&InstanceView>) 
     status.version.take_if(|probe| probe.runs_hook());
     status.connectors.take_if(|probe| probe.runs_hook());
     status.jobs.take_if(|probe| probe.runs_hook());
+    status.data.retain(|probe| !probe.runs_hook());
     if !status.health.iter().any(Probe::runs_hook) {
         return;
     }

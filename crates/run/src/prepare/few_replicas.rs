@@ -1,10 +1,11 @@
-//! Notes about topics with few replicas: when members join, these topics could have more.
+//! Notes about topics and other data with few replicas: when members join, these could have more.
 
 use tracing::debug;
 
 use sdtd_driver::TopicInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::id::ServiceName;
 use sdtd_model::text_for_people::join_first;
 use sdtd_plan::placement::Placement;
 
@@ -36,6 +37,17 @@ pub(super) async fn few_replicas_notes(
         if !is_rebalance && ScalingRole::of_role(role, placement).joining.is_empty() {
             continue;
         }
+        let data = planner.role_spec(role).and_then(|spec| spec.data.as_ref());
+        if let Some(hook) = data.and_then(|data| data.sole_copies_hook.as_ref()) {
+            let mut members: Vec<_> = view.members_of_role(role).collect();
+            members.retain(|member| !placement.joining.contains(&member.id));
+            let prober = planner.session.create_prober(view.clone());
+            match prober.find_sole_copies(hook, &members, &[]).await {
+                Ok(names) => notes.extend(sole_copies_note(&role.service, names)),
+                Err(problem) => debug!(%role, ?problem, "could not list data with a single copy"),
+            }
+        }
+
         let action = planner.role_spec(role).and_then(|spec| spec.data_moves());
         let driver = action.and_then(|action| planner.drivers().get(&action.driver));
         let driver = driver.and_then(|driver| driver.topics());
@@ -61,6 +73,20 @@ pub(super) async fn few_replicas_notes(
         notes.extend(few_replicas_note(&few.collect::<Vec<_>>(), most));
     }
     notes
+}
+
+fn sole_copies_note(service: &ServiceName, names: Vec<String>) -> Option<Problem> {
+    if names.is_empty() {
+        return None;
+    }
+    let named = join_first(names, NAMED, ", ");
+    let cause = format!(
+        "{service}: these data have a single copy, so any lost disk takes a part of them: {named}"
+    );
+    let help = format!(
+        "`docs/services/{service}.md` says under \"Replicas\" how they get more; back them up until then"
+    );
+    Some(Problem::new(ErrorCode::FewReplicas, cause).with_help(help))
 }
 
 fn few_replicas_note(few: &[&TopicInfo], most: usize) -> Option<Problem> {

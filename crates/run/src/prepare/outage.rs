@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use tracing::debug;
+
 use sdtd_driver::{OutageImpact, PlannedStops};
 use sdtd_facts::Facts;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -50,8 +52,10 @@ pub async fn check_outage(
     let mut refused = Vec::new();
     for (service, members) in stopped_instances(plan, &observed.facts) {
         let outage = assess_service_outage(session, plan, observed, &service, &members).await;
-        let outage =
+        let mut outage =
             outage.map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        let sole_copies = find_unavailable_data(session, plan, &observed.facts, &members).await;
+        outage.unavailable.extend(sole_copies);
         refused.extend(outage.forbidden);
         notes.extend(outage.warnings);
         if outage.unavailable.is_empty() {
@@ -110,6 +114,36 @@ async fn assess_service_outage(
     driver.assess_outage(driver_request, stops).await
 }
 
+/// Returns the data with a single copy in the roles whose members restart. A role with one running
+/// member is not asked: its users expect the pause.
+async fn find_unavailable_data(
+    session: &Session,
+    plan: &Plan,
+    facts: &Facts,
+    stops: &[&InstanceView],
+) -> Vec<String> {
+    let prober = session.create_prober(plan.view.clone());
+    let mut names = Vec::new();
+    let mut asked = BTreeSet::new();
+    for member in stops.iter().filter(|member| asked.insert(&member.id.role)) {
+        let catalog = &session.config.catalog;
+        let role = catalog.role_spec(&member.id.service, &member.id.role);
+        let hook = role.and_then(|role| role.data.as_ref()?.sole_copies_hook.as_ref());
+        let peers = plan.view.peers(member);
+        let members: Vec<&InstanceView> = peers.filter(|peer| is_running(peer, facts)).collect();
+        let Some(hook) = hook.filter(|_| members.len() > 1) else {
+            continue;
+        };
+
+        // A restart loses nothing, and may be what repairs a service that does not answer.
+        match prober.find_sole_copies(hook, &members, &[]).await {
+            Ok(found) => names.extend(found),
+            Err(problem) => debug!(?problem, "could not list data with a single copy"),
+        }
+    }
+    names
+}
+
 /// Returns the running instances that a plan stops or restarts, by service.
 fn stopped_instances<'a>(
     plan: &'a Plan,
@@ -123,8 +157,7 @@ fn stopped_instances<'a>(
 
     let mut all: Vec<(ServiceName, Vec<&InstanceView>)> = Vec::new();
     for member in plan.view.members.iter().filter(|m| ids.contains(&m.id)) {
-        let host = facts.get(&member.id.host);
-        if !host.is_some_and(|host| host.is_unit_running(&member.unit)) {
+        if !is_running(member, facts) {
             continue;
         }
         match all
@@ -136,6 +169,11 @@ fn stopped_instances<'a>(
         }
     }
     all
+}
+
+fn is_running(member: &InstanceView, facts: &Facts) -> bool {
+    let host = facts.get(&member.id.host);
+    host.is_some_and(|host| host.is_unit_running(&member.unit))
 }
 
 fn stops_instance(batch: &Batch) -> bool {

@@ -59,7 +59,7 @@ pub async fn wait_for_recovery(session: &Session) -> Result<bool, CommandFailure
             let deadline = deadlines.get(&(member.id.host.clone(), member.unit.clone()));
             if deadline.is_some_and(|deadline| Instant::now() < *deadline)
                 && can_recover(&observed, &prober.view, member)
-                && !prober.probe_status(member).await.is_healthy
+                && !prober.probe_status(member).await.is_serving
             {
                 awaited = Some(member);
                 break;

@@ -11,6 +11,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::text_for_people::join_first;
 use sdtd_plan::PlanInput;
 use sdtd_plan::hosts::role_moves::instances_to_reinitialize;
 use sdtd_plan::packages::PackageOffers;
@@ -25,6 +26,9 @@ use super::planner::{RequestPlanner, plan_failure};
 use super::request::RequestedAction;
 
 type PartitionsByTopic = BTreeMap<String, Vec<i32>>;
+
+/// How many of the lost tables or files a message names.
+const MAX_NAMED: usize = 20;
 
 /// Adds the instances that must start empty to the planner's options: those that an interrupted run
 /// had begun, those that take over from a dead host, and those that lost their data on the restored
@@ -115,12 +119,22 @@ pub(super) async fn check_may_reinitialize(
         let accepted = &planner.options.accepted_losses;
         let members = prober.view.instances_of_service(&id.service);
         let is_alone = members.filter(|one| one.id.role == id.role).count() == 1;
-        if is_alone && data.is_restored_by_peers(&id.role) {
+        if is_alone && (data.is_restored_by_peers(&id.role) || data.sole_copies_hook.is_some()) {
             match check_loss_of_only_copy(planner, id, data) {
                 Ok(warning) => warnings.push(warning),
                 Err(refusal) => problems.push(refusal),
             }
             continue;
+        }
+
+        if let Some(hook) = &data.sole_copies_hook {
+            match check_sole_copies(planner, &prober, hook, member).await {
+                Ok(warning) => warnings.extend(warning),
+                Err(refusal) => {
+                    problems.push(refusal);
+                    continue;
+                }
+            }
         }
 
         let lost = match find_sole_replicas(&prober, data, member).await {
@@ -189,6 +203,72 @@ fn check_loss_of_only_copy(
         "if its disk can be saved, bring it back. Otherwise run the same command with \
          `--accept-loss {}`: {service} starts empty, and {restore}",
         Vec::from_iter(names).join(",")
+    )))
+}
+
+/// Asks the other members what is lost with the instances of `member`'s role that start empty.
+/// Returns a warning if the user has accepted that loss, and else the refusal. Only the first of
+/// these instances gets either.
+async fn check_sole_copies(
+    planner: &RequestPlanner<'_>,
+    prober: &Prober,
+    hook: &str,
+    member: &InstanceView,
+) -> Result<Option<Problem>, Problem> {
+    let members: Vec<&InstanceView> = prober.view.peers(member).collect();
+    let mut lost = members.clone();
+    lost.retain(|peer| planner.options.instances_to_reinitialize.contains(&peer.id));
+    if lost.first().is_some_and(|first| first.id != member.id) {
+        return Ok(None);
+    }
+
+    let service = member.id.service.as_str();
+    let accepted = &planner.options.accepted_losses;
+    let hosts: Vec<&str> = lost
+        .iter()
+        .map(|peer| find_former_host(planner, &peer.id).as_str())
+        .collect();
+    let hosts = hosts.join(" and ");
+    let acceptance = |names: &[String]| {
+        let names: BTreeSet<&str> = accepted.iter().chain(names).map(String::as_str).collect();
+        format!("`--accept-loss {}`", Vec::from_iter(names).join(","))
+    };
+    let whole_service = [service.to_owned()];
+
+    let names = match prober.find_sole_copies(hook, &members, &lost).await {
+        Ok(names) if names.is_empty() => return Ok(None),
+        Ok(names) => names,
+        Err(mut problem) => {
+            problem.cause = format!("{service} may lose data with {hosts}: {}", problem.cause);
+            if accepted.contains(service) {
+                return Ok(Some(problem.with_help("you have accepted that")));
+            }
+            return Err(problem.with_help(format!(
+                "`sdtd status` shows what is down, and `sdtd plan` whether a hook is missing. {} \
+                 goes on without knowing",
+                acceptance(&whole_service)
+            )));
+        }
+    };
+
+    let cause = format!("{hosts} had the only copy of a part of these data of {service}");
+    let problem = Problem::new(ErrorCode::DataNotRecoverable, cause).with_log(vec![join_first(
+        names.clone(),
+        MAX_NAMED,
+        ", ",
+    )]);
+    let restore = format!("`sdtd restore --only {service} --replace` loads a backup");
+    if accepted.contains(service) || names.iter().all(|name| accepted.contains(name)) {
+        let help = format!("that part is lost, as you have accepted; {restore}");
+        return Ok(Some(problem.with_help(help)));
+    }
+    // The service's name stands for all, so that the option can be typed as it is shown.
+    let is_word = |name: &String| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let can_list = names.len() <= MAX_NAMED && names.iter().all(is_word);
+    Err(problem.with_help(format!(
+        "if the disk can be saved, bring it back. Otherwise run the same command with {}: that \
+         part is lost, and all other data stay. Afterwards, {restore}",
+        acceptance(if can_list { &names } else { &whole_service })
     )))
 }
 

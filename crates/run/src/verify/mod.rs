@@ -9,6 +9,7 @@ mod crash;
 mod http;
 mod probe;
 mod quorum;
+mod sole_copies;
 mod status;
 mod summary;
 

@@ -26,8 +26,11 @@ pub struct InstanceStatus {
     pub role: String,
     /// The version that it reports.
     pub version: Option<String>,
-    /// Whether all its health probes hold.
+    /// Whether all its `health` and `data` probes hold.
     pub is_healthy: bool,
+    /// Whether its `health` probes hold: it answers requests, though some data may be lost.
+    #[serde(default)]
+    pub is_serving: bool,
     /// A few words on its health, or why it is not healthy.
     pub health: String,
     /// The connectors of its service with its own tasks; `None` if it reports none.
@@ -99,10 +102,22 @@ impl Prober {
             }
         }
 
-        if status.is_healthy {
-            status.connectors = self.probe_connectors(member).await;
-            status.jobs = self.probe_report(probes.jobs.as_ref(), member).await;
+        status.is_serving = status.is_healthy;
+        if !status.is_serving {
+            return status;
         }
+
+        for probe in &probes.data {
+            if let ProbeAnswer::NotYet(reason) | ProbeAnswer::Broken(reason) =
+                self.probe_instance(probe, member).await
+            {
+                status.is_healthy = false;
+                status.health = reason;
+                break;
+            }
+        }
+        status.connectors = self.probe_connectors(member).await;
+        status.jobs = self.probe_report(probes.jobs.as_ref(), member).await;
         status
     }
 

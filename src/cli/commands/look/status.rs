@@ -438,7 +438,9 @@ fn summarize(
         others.into_iter().partition(|row| row.state != "active");
     let ids_of = |rows: Vec<&InstanceRow>| Vec::from_iter(rows.iter().map(|r| r.instance.clone()));
     let failed_jobs = jobs.iter().filter(|job| !job.healthy).count();
-    let idle_connectors = connectors.iter().filter(|one| !one.healthy).count();
+    let rejecting_connectors = connectors.iter().filter(|one| one.is_rejecting).count();
+    let idle_connectors =
+        connectors.iter().filter(|one| !one.healthy).count() - rejecting_connectors;
 
     let mut faults = Vec::new();
     faults.extend(clause(names_of(silent), "does not answer", "do not answer"));
@@ -452,6 +454,12 @@ fn summarize(
             "connector",
             "carries no data",
             "carry no data",
+        ),
+        (
+            rejecting_connectors,
+            "connector",
+            "rejects messages",
+            "reject messages",
         ),
         (failed_jobs, "job", "is not healthy", "are not healthy"),
         (

@@ -205,6 +205,12 @@ async fn apply_restore(
                 expiring.join(", ")
             );
         }
+        if let Some(saved) = &report.saved {
+            summary.next.push(format!(
+                "the backup was incomplete, so what it has overwritten is kept in {}: delete that once you miss nothing",
+                saved.location
+            ));
+        }
         !args.no_start
     } else if report.is_unchanged() {
         UNCHANGED.clone_into(&mut summary.headline);

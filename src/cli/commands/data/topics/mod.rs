@@ -271,6 +271,7 @@ async fn run_topic_subcommand(
         } => {
             let now = handle.find_topic(name).await?;
             check_deleted_keys(&now, config, delete_config)?;
+            warn_of_shorter_retention(&handle, &now, config, delete_config).await?;
             let topic = DesiredTopic {
                 partitions: partitions.unwrap_or(i32::try_from(now.partitions.len()).unwrap_or(1)),
                 replication: replication
@@ -329,6 +330,30 @@ fn check_deleted_keys(
                 "topic {name} has no setting `{key}`; `sdtd topics describe {name}` shows those that it has"
             ));
         }
+    }
+    Ok(())
+}
+
+/// A deleted key can shorten the retention too: the topic then has that of the brokers.
+async fn warn_of_shorter_retention(
+    service: &ServiceHandle,
+    topic: &TopicInfo,
+    settings: &[(String, String)],
+    deleted: &[String],
+) -> CommandResult {
+    let mut config = topic.config.clone();
+    config.retain(|key, _| !deleted.contains(key));
+    config.extend(settings.iter().cloned());
+
+    let topics = service.driver.require_topics()?;
+    let fetch = |config| topics.fetch_retention(service.driver_request(), config);
+    let (before, after) = tokio::try_join!(fetch(&topic.config), fetch(&config))?;
+    if let Some(after) = after.filter(|after| before.is_none_or(|before| *after < before)) {
+        let age = jiff::SignedDuration::try_from(after).unwrap_or_default();
+        report::print_note(&format!(
+            "topic {} will delete its messages that are older than {age:#}, also those that it has now",
+            topic.name
+        ));
     }
     Ok(())
 }

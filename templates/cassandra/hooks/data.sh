@@ -1,0 +1,23 @@
+#!/bin/sh
+# Whether the server knows of no damaged data: exit 0 if so, 2 if it does, 1 if it can't be asked.
+
+# Only the log keeps that the server has found an SSTable corrupt. The fault lasts as long as the file.
+log=$(sed -n 's:.*<file>\(.*\)</file>.*:\1:p' "$SDTD_CONFIG/logback.xml")
+corrupt=$(grep -s -h -F 'CorruptSSTableException: Corrupted: ' "$log" "$log.1" | sed 's/.*Corrupted: //' | sort -u |
+    while IFS= read -r file; do
+        [ ! -e "$file" ] || printf '%s\n' "$file"
+    done | head -n 1)
+if [ -n "$corrupt" ]; then
+    table=$(printf '%s\n' "$corrupt" | sed 's:.*/\([^/]*\)/\([^/]*\)-[0-9a-f]*/[^/]*$:\1.\2:')
+    echo "an SSTable of $table is corrupt: $corrupt. \`sdtd deploy --reinitialize $SDTD_INSTANCE\` copies this server's data" \
+        "from the other replicas. Without any, \`DROP TABLE $table\`, and restore a backup"
+    exit 2
+fi
+
+indexes=$(perl "$SDTD_CONFIG/cql.pl" "$SDTD_ADDRESS" ONE \
+    "select json keyspace_name, table_name, index_name, is_building, is_queryable from system_views.sai_column_indexes") || exit 1
+broken=$(printf '%s\n' "$indexes" | awk -F '"' '/"is_building": false, "is_queryable": false/ { print $4, $8, $12; exit }')
+if [ -n "$broken" ]; then
+    echo "the index ${broken##* } is not queryable: \`nodetool rebuild_index $broken\` builds it again"
+    exit 2
+fi

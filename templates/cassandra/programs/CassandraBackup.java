@@ -1,0 +1,122 @@
+// Written by sdtd; it is overwritten by the next deploy.
+import java.io.FileDescriptor;
+import java.io.FileOutputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.function.UnaryOperator;
+import org.apache.cassandra.config.Config;
+import org.apache.cassandra.config.DatabaseDescriptor;
+import org.apache.cassandra.dht.Murmur3Partitioner;
+import org.apache.cassandra.io.util.File;
+import org.apache.cassandra.schema.SchemaConstants;
+
+/**
+ * The backup hook for the users' keyspaces: CassandraBackup dump|count|stage|count-staged|discard|restore
+ *
+ * <p>It works on SSTables, not through CQL: that can't read all that a server keeps, such as a row's own time to live, and large rows
+ * would fill the server's heap.
+ */
+public final class CassandraBackup {
+    private static final String CHECK_KEYSPACE = "sdtd_check";
+    /** The beginning of the names of the keyspaces in which a restore is tried. A number follows, since names are short. */
+    private static final String STAGED = "sdtd_staged_";
+    /** The table in each such keyspace whose comment is the name that the keyspace has in the dump. */
+    private static final String ORIGIN = "sdtd_origin";
+
+    private final LocalServer server;
+    private final Path work;
+
+    private CassandraBackup(LocalServer server) {
+        this.server = server;
+        work = server.data.resolve("restoring");
+    }
+
+    public static void main(String[] arguments) {
+        // Nothing else may get into the dump.
+        System.setOut(System.err);
+        LocalServer.run(server -> {
+            initializeLibrary();
+            new CassandraBackup(server).run(arguments[0]);
+        });
+    }
+
+    /** Configures Cassandra's classes as {@code sstableloader} does, with the server's settings for formats and encryption. */
+    private static void initializeLibrary() {
+        DatabaseDescriptor.clientInitialization(true, () -> {
+            var config = DatabaseDescriptor.loadConfig();
+            config.disk_access_mode = Config.DiskAccessMode.standard;
+            // A server only builds the indexes of an SSTable that it gets row by row.
+            config.stream_entire_sstables = false;
+            config.server_encryption_options.applyConfig();
+            return config;
+        });
+        DatabaseDescriptor.setPartitionerUnsafe(Murmur3Partitioner.instance);
+    }
+
+    private void run(String action) throws Exception {
+        switch (action) {
+            case "dump":
+                var dump = new DumpStream(new FileOutputStream(FileDescriptor.out));
+                new SnapshotDump(server, listKeyspaces(false)).readTables(UnaryOperator.identity(), dump);
+                dump.finish();
+                break;
+            case "count":
+                new SnapshotDump(server, listKeyspaces(false)).readTables(UnaryOperator.identity(), null);
+                break;
+            case "count-staged":
+                new SnapshotDump(server, listKeyspaces(true)).readTables(this::findOrigin, null);
+                break;
+            case "discard":
+                discard();
+                break;
+            default:
+                discard();
+                load(action.equals("stage"));
+        }
+    }
+
+    /** Returns either the keyspaces of a trial or those of the users. */
+    private List<String> listKeyspaces(boolean isStaged) {
+        var names = server.listKeyspaces();
+        names.removeIf(name -> SchemaConstants.isSystemKeyspace(name) || name.equals(CHECK_KEYSPACE) || name.startsWith(STAGED) != isStaged);
+        return names;
+    }
+
+    private void load(boolean isTrial) throws Exception {
+        var unreachable = server.jmx.getUnreachableNodes(false);
+        if (!unreachable.isEmpty()) {
+            throw new Refusal("a restore needs all servers, but these are down: " + String.join(", ", unreachable));
+        }
+
+        Files.createDirectories(work);
+        try {
+            var loader = new SnapshotLoader(server, work);
+            var keyspaces = loader.listKeyspaces();
+            for (var keyspace : keyspaces) {
+                var target = isTrial ? STAGED + keyspaces.indexOf(keyspace) : keyspace;
+                loader.load(keyspace, target);
+                if (isTrial) {
+                    server.session.execute(String.format("CREATE TABLE %s.%s (id int PRIMARY KEY) WITH comment = '%s'", target, ORIGIN, keyspace));
+                }
+            }
+        } finally {
+            deleteWork();
+        }
+    }
+
+    private String findOrigin(String staged) {
+        return server.queryNames("SELECT comment FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?", staged, ORIGIN).get(0);
+    }
+
+    private void discard() {
+        deleteWork();
+        listKeyspaces(true).forEach(keyspace -> SnapshotLoader.dropKeyspace(server, keyspace, List.of()));
+    }
+
+    private void deleteWork() {
+        if (Files.exists(work)) {
+            new File(work).deleteRecursive();
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! Cassandra's keyspaces as DataStax's driver writes and reads them, and their replicas.
+
+use std::fmt::Write as _;
+use std::time::{Duration, Instant};
+
+use super::{Bench, ROUND_TRIP, cases};
+use crate::support::golden::project_path;
+use crate::support::harness::report_progress;
+use crate::support::random::seeded_rng;
+
+/// The time to live that passes during a test. It outlasts a backup and a restore.
+const SHORT_TTL: Duration = Duration::from_secs(240);
+
+/// `cql` runs each line of its input on `n1`, and `keyspace NAME REPLICAS` creates one.
+/// `fresh` drops the keyspaces `a` and `b`, and deletes the backups.
+fn cassandra_bench() -> Bench {
+    let source = project_path("tests/fixtures/round-trip/Rows.java");
+    Bench::new(&format!(
+        r#"data() {{ echo local/tried/$1/var/lib/cassandra/server; }}
+        nodetool() {{ host=$1; shift; sh local/tried/$host/etc/cassandra/nodetool.sh "$@"; }}
+        cql() {{
+            jars=$(cd local/tried/n1/opt/cassandra/lib && for jar in cassandra-driver* guava* failureaccess* slf4j-api* metrics-core*; do printf %s "$PWD/$jar:"; done)
+            [ -e Rows.class ] || javac -proc:none -cp "$jars" -d . '{}'
+            java -XX:TieredStopAtLevel=1 -Dslf4j.internal.verbosity=ERROR -cp ".:$jars" Rows $N1
+        }}
+        keyspace() {{ echo "create keyspace $1 with replication = {{'class': 'SimpleStrategy', 'replication_factor': $2}}"; }}
+        fresh() {{ rm -rf bk; printf 'drop keyspace if exists %s\n' a b | cql; nodetool n1 clearsnapshot --all >/dev/null; }}"#,
+        source.display()
+    ))
+}
+
+fn services(settings: &str) -> String {
+    format!(
+        "services:\n  cassandra: {{ {settings}, heap: 512M, jvm: [-XX:TieredStopAtLevel=1, \
+         -Dcassandra.skip_wait_for_gossip_to_settle=0, -Dcassandra.ring_delay_ms=5000] }}"
+    )
+}
+
+pub fn odd_keyspaces_are_restored_and_damage_is_named() {
+    let bench = cassandra_bench();
+    let _cluster = bench.deploy(&services("servers: [n1]"));
+    bench.run_cases(cases![
+        odd_tables_come_back_and_leave_no_snapshots,
+        a_row_outlives_its_expiring_value,
+        a_declared_keyspace_goes_on_after_a_failed_statement,
+        a_corrupt_table_is_named_and_does_not_cost_the_others,
+        pictures_do_not_end_the_server,
+    ]);
+}
+
+fn odd_tables_come_back_and_leave_no_snapshots(bench: &Bench) {
+    bench.output(
+        r#"fresh; { keyspace a 3; keyspace b 1; cat <<'END'; } | cql
+        create table a.doc (id int primary key, scan blob, pdf blob)
+        2500000 update a.doc set scan = ? where id = 1
+        2500000 update a.doc set pdf = ? where id = 1
+        create table a.flat (id int primary key, x text, y int) with compact storage
+        insert into a.flat (id, x, y) values (1, 'x', 2)
+        create table a.wide (id int, c int, x text, primary key (id, c)) with compact storage and clustering order by (c desc)
+        insert into a.wide (id, c, x) values (1, 2, 'x')
+        create table a.empty (id int primary key)
+        create type b.place (city text, at vector<float, 2>)
+        create table b."Odd" (id int primary key, p place, v vector<float, 2>, m map<text, int>, old int, gone text) with comment = 'a; ''b'''
+        create index on b."Odd" (m)
+        create custom index on b."Odd" (v) using 'StorageAttachedIndex'
+        insert into b."Odd" (id, p, v, m, old, gone) values (1, {city: 'Nice', at: [1, 2]}, [1, 2], {'k': 7}, 5, 'x')
+        alter table b."Odd" drop old
+        alter table b."Odd" drop gone
+        alter table b."Odd" add old int
+END
+        cat >queries <<'END'
+        select * from a.doc
+        select json * from a.flat
+        select json * from a.wide
+        select json * from b."Odd"
+        select id from b."Odd" where m contains 7
+        select id from b."Odd" order by v ann of [1, 2] limit 1
+        select json table_name, comment, flags from system_schema.tables where keyspace_name in ('a', 'b')
+END
+        cql <queries >before; sdtd backup --to bk
+        printf '%s\n' 'delete from a.doc where id = 1' 'insert into a.empty (id) values (1)' | cql"#,
+    );
+
+    bench.output("sdtd restore --from bk --replace --yes");
+
+    bench.output("cql <queries | diff before -");
+    let leftovers = "echo 'select id from a.empty' | cql; find $(data n1) -path '*/snapshots/*' -o -name restoring";
+    assert_eq!(bench.output(leftovers), "");
+}
+
+fn a_row_outlives_its_expiring_value(bench: &Bench) {
+    bench.output(
+        "fresh; { keyspace a 1; cat <<'END'; } | cql
+        create table a.members (id int primary key, token_ text)
+        insert into a.members (id) values (1)
+        update a.members using ttl 90 set token_ = 't' where id = 1\nEND",
+    );
+    bench.output(ROUND_TRIP);
+
+    let after_expiry =
+        "while echo 'select token_ from a.members' | cql | grep -qx t; do sleep 5; done
+        echo 'select * from a.members' | cql";
+    assert_eq!(bench.output(after_expiry), "1|null\n");
+}
+
+fn a_declared_keyspace_goes_on_after_a_failed_statement(bench: &Bench) {
+    let script =
+        "CREATE KEYSPACE a WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+        USE a; -- as tutorials begin
+        CREATE TABLE visits (id int PRIMARY KEY, n counter);
+        UPDATE visits SET n = n + 1 WHERE id = 1;
+        UPDATE visitz SET n = n + 1 WHERE id = 2;";
+    bench.output("fresh");
+    bench.cli.write("a.cql", script);
+    bench.write_inventory(&services(
+        "servers: [n1], keyspaces: { a: { replicas: 2 } }",
+    ));
+    bench
+        .run("sdtd check")
+        .assert_contains(&["can't have 2 replicas"]);
+
+    bench.write_inventory(&services(
+        "servers: [n1], keyspaces: { a: { init: a.cql } }",
+    ));
+    let failed = bench.run("sdtd deploy --yes").assert_code(1);
+    failed.assert_contains(&["`init` of the keyspace a fails in line 5"]);
+    bench
+        .cli
+        .write("a.cql", &script.replace("visitz", "visits"));
+    bench.output("sdtd deploy --yes && sdtd plan --check");
+    assert_eq!(
+        bench.output("echo 'select * from a.visits' | cql"),
+        "1|1\n2|1\n"
+    );
+
+    bench
+        .run("fresh; sdtd verify")
+        .assert_contains(&["the keyspace a was dropped or altered"]);
+    bench.write_inventory(&services("servers: [n1]"));
+    bench.output("sdtd deploy --yes");
+}
+
+fn a_corrupt_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
+    bench.output(
+        "fresh; { keyspace a 1; cat <<'END'; } | cql
+        create table a.bad (id int primary key, x blob)
+        create table a.good (id int primary key)
+        50000 insert into a.bad (id, x) values (1, ?)
+        insert into a.good (id) values (1)\nEND
+        nodetool n1 flush a
+        printf XXXX | dd of=$(ls $(data n1)/data/a/bad-*/*-Data.db) bs=1 seek=40000 conv=notrunc",
+    );
+
+    let backup = bench.run("sdtd backup --to bk").assert_code(1);
+    backup.assert_contains(&["the table a.bad can't be read on n1", "a.good: 1"]);
+    bench.output("sdtd status");
+
+    // The server stops when it meets the damage itself.
+    bench.run("echo 'select * from a.bad' | cql || true; sleep 5; sdtd start --yes");
+    let status = bench.run("sdtd status").assert_code(4);
+    status.assert_contains(&["an SSTable of a.bad is corrupt", "DROP TABLE a.bad"]);
+    bench.output("echo 'drop table a.bad' | cql; sleep 2; sdtd status");
+
+    bench.output("echo 'truncate a.good' | cql; sdtd restore --from bk --replace --yes");
+    assert_eq!(bench.output("echo 'select * from a.good' | cql"), "1\n");
+}
+
+fn pictures_do_not_end_the_server(bench: &Bench) {
+    bench.output(
+        "fresh; { keyspace a 1; echo 'create table a.photos (id int primary key, jpeg blob)'
+        seq 500 | sed 's/.*/500000 insert into a.photos (id, jpeg) values (&, ?)/'; } | cql",
+    );
+    let backup = bench.run("sdtd backup --to bk").assert_success();
+    backup.assert_contains(&["a.photos: 500"]);
+    bench.output("sdtd status");
+}
+
+pub fn no_sole_copy_is_lost_unasked() {
+    let bench = cassandra_bench();
+    let _cluster = bench.deploy(&services("servers: 1"));
+    bench.output(
+        "for name in a b; do keyspace $name 1; echo \"create table $name.t (id int primary key)\"
+            seq 100 | sed \"s/.*/insert into $name.t (id) values (&)/\"
+        done | cql",
+    );
+    let count = |table: &str| bench.output(&format!("echo 'select count(*) from {table}' | cql"));
+
+    let scaled = bench
+        .run("sdtd scale --cassandras 2 --yes")
+        .assert_success();
+    scaled.assert_contains(&["these data have a single copy"]);
+    let restart = bench.run("sdtd restart --yes").assert_code(6);
+    restart.assert_contains(&["--accept-unavailable"]);
+
+    // `n1` still has the rows that it has handed over. They must not come back after a deletion.
+    bench.output(
+        "{ echo 'alter table a.t with gc_grace_seconds = 0'; seq 10 | sed 's/.*/delete from a.t where id = &/'; } | cql
+        sleep 1; nodetool n2 flush a; nodetool n2 compact a; sdtd backup --to bk",
+    );
+
+    bench.write_inventory(&services("servers: 2, keyspaces: { b: {} }"));
+    bench.output("sdtd deploy --yes; sdtd stop --only n2 --yes; rm -r $(data n2)");
+    let backup = bench.run("sdtd backup --to partial").assert_code(1);
+    backup.assert_contains(&["n2 gave no data, and has the only copy of a part of a"]);
+    let refused = bench.run("sdtd replace n2 --yes").assert_code(6);
+    refused.assert_contains(&["n2 had the only copy", "`--accept-loss a`"]);
+
+    bench.output("sdtd replace n2 --accept-loss a --yes");
+    assert_eq!(count("b.t"), "100\n");
+    assert_ne!(count("a.t"), "90\n");
+
+    bench.output("sdtd restore --from bk --replace --yes && sdtd verify");
+    assert_eq!([count("a.t"), count("b.t")], ["90\n", "100\n"]);
+}
+
+/// Returns CQL that fills tables of random columns, and the queries that show all about them.
+fn random_tables() -> (String, String) {
+    const COLUMNS: [(&str, &[&str]); 8] = [
+        ("text", &["''", "'é 😀'", "'it''s'"]),
+        ("blob", &["0x", "0x00ff", "?"]),
+        ("double", &["NaN", "-0.0", "1e-300"]),
+        ("decimal", &["1.10", "1e40"]),
+        ("set<int>", &["{1, 2}", "{}", "NAME + {3}", "NAME - {1}"]),
+        (
+            "list<text>",
+            &["['a', 'a']", "NAME + ['z']", "['y'] + NAME"],
+        ),
+        (
+            "map<int, text>",
+            &["{1: 'a'}", "NAME + {2: 'b'}", "NAME - {1}"],
+        ),
+        ("tuple<int, text>", &["(1, null)", "(2, 'b')"]),
+    ];
+    let mut random = seeded_rng();
+    let (mut script, mut queries) = (String::new(), String::new());
+    for table in ["a.t0", "a.t1", "b.t2", "b.t3"] {
+        let columns: Vec<_> = (0..4).map(|_| COLUMNS[random.usize(..8)]).collect();
+        let [c0, c1, c2, c3] = [0, 1, 2, 3].map(|n| columns[n].0);
+        let order = ["asc", "desc"][random.usize(..2)];
+        writeln!(
+            script,
+            "create table {table} (p int, r int, c0 {c0} static, c1 {c1}, c2 {c2}, c3 {c3}, primary key (p, r)) \
+             with clustering order by (r {order})\n\
+             create table {table}n (p int primary key, n counter)"
+        )
+        .unwrap();
+
+        for _ in 0..300 {
+            let (p, r, column) = (random.u8(..20), random.u8(..8), random.usize(..4));
+            let ttl = [0, 0, SHORT_TTL.as_secs(), 10_005_000][random.usize(..4)];
+            let row = format!("p = {p} and r = {r}");
+            let key = if column == 0 {
+                format!("p = {p}")
+            } else {
+                row.clone()
+            };
+            let values = columns[column].1;
+            let value = values[random.usize(..values.len())].replace("NAME", &format!("c{column}"));
+            let bytes = if value == "?" { "1000000 " } else { "" };
+            let statement = match random.u8(..20) {
+                0 => format!("delete from {table} where {row}"),
+                1 => format!("delete from {table} where p = {p} and r > {r}"),
+                2 => format!("delete c{column} from {table} where {key}"),
+                3 if r == 0 => format!("delete from {table} where p = {p}"),
+                3..=5 => format!(
+                    "update {table}n set n = n + {} where p = {p}",
+                    random.i8(..)
+                ),
+                6..=8 => format!("insert into {table} (p, r) values ({p}, {r}) using ttl {ttl}"),
+                _ => format!(
+                    "{bytes}update {table} using ttl {ttl} set c{column} = {value} where {key}"
+                ),
+            };
+            writeln!(script, "{statement}").unwrap();
+        }
+
+        // The rest of the long time to live is rounded, so that it is the same for an hour.
+        let details = columns.iter().enumerate().map(|(n, (kind, _))| {
+            let is_collection = ["set", "list", "map"]
+                .iter()
+                .any(|name| kind.starts_with(name));
+            let ttl = if is_collection {
+                String::new()
+            } else {
+                format!(", ttl(c{n}) / 10000")
+            };
+            format!(", c{n}, writetime(c{n}){ttl}")
+        });
+        let details: String = details.collect();
+        writeln!(
+            queries,
+            "select p, r{details} from {table}\nselect * from {table}n"
+        )
+        .unwrap();
+    }
+    (script, queries)
+}
+
+pub fn random_keyspaces_come_back_the_same_on_fewer_servers() {
+    let [source, target] = [cassandra_bench(), cassandra_bench()];
+    let _source = source.deploy(&services("servers: 2"));
+    let _target = target.deploy(&services("servers: 1, datacenter: datacenter1"));
+    let (script, queries) = random_tables();
+    source.cli.write("fill.cql", &script);
+    for bench in [&source, &target] {
+        bench.cli.write("queries.cql", &queries);
+    }
+
+    // Deletions then also hide rows of another file.
+    source.output(
+        r#"{ keyspace a 1; echo "create keyspace b with replication = {'class': 'NetworkTopologyStrategy', 'dc1': 2}"; } | cql
+        split -n l/2 fill.cql part; cql <partaa; nodetool n1 flush; cql <partab"#,
+    );
+    let filled = Instant::now();
+    source.output("sdtd backup --to bk");
+    let backup = source.cli.path("bk");
+    target.output(&format!("sdtd restore --from '{}' --yes", backup.display()));
+
+    let before = target.wait_until_same_as(&source, "cql <queries.cql");
+    std::thread::sleep(SHORT_TTL.saturating_sub(filled.elapsed()));
+    let after = target.wait_until_same_as(&source, "cql <queries.cql");
+    assert_ne!(
+        before, after,
+        "the restore took longer than the times to live"
+    );
+}
+
+pub fn a_gigabyte_is_restored_while_a_client_works() {
+    let bench = cassandra_bench();
+    let _cluster = bench.deploy(&services("servers: [n1]"));
+    bench.output(
+        "{ keyspace a 1; echo 'create table a.photos (id int primary key, jpeg blob)'
+        seq 2100 | sed 's/.*/500000 insert into a.photos (id, jpeg) values (&, ?)/'; } | cql
+        echo 'select * from a.photos' | cql >before",
+    );
+    // The client ends at its first failed request.
+    let start_client = |table: &str| {
+        bench.start(&format!(
+            "rm -f enough; until [ -e enough ]; do sleep 0.1; echo 'select * from {table} where id = 1'
+                echo '1000 insert into {table} (id, jpeg) values (0, ?)'; done | cql | wc -l"
+        ))
+    };
+
+    for (command, table) in [
+        ("backup --to bk", "a.photos"),
+        // A restore replaces the keyspaces of its backup, so the client has another one.
+        ("restore --from bk --replace --yes", "b.photos"),
+    ] {
+        let client = start_client(table);
+        let took = bench.run(&format!("sdtd {command}")).assert_success().took;
+        bench.output("touch enough");
+        let reads = client.wait(60).assert_success();
+        assert_eq!(reads.stderr, "");
+        report_progress(&format!(
+            "{command}: {took:.0?}, beside {} reads",
+            reads.stdout.trim()
+        ));
+        bench.output(
+            "{ keyspace 'if not exists b' 1; echo 'create table if not exists b.photos (id int primary key, jpeg blob)'
+            echo 'insert into b.photos (id) values (1)'; } | cql",
+        );
+    }
+    bench.output("echo 'select * from a.photos' | cql | grep -v '^0|' | diff before -");
+}
