@@ -277,6 +277,7 @@ roles:
       role_names: { master: primary, replica: standby }
       version: { http: { port: api, path: /patroni, pattern: '"server_version": (\d\d)' } }
       health: *healthy
+      data: [{ exec: { hook: hooks/data.sh } }]
     verify: [{ tcp: sql }, *serves, *has_databases, { exec: { hook: hooks/settings.sh, within: 60 } }]
 verify:
   - { exec: { hook: hooks/check.sh, within: 60 } }

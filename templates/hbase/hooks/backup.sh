@@ -2,4 +2,8 @@
 # Dumps, restores or counts the users' tables, for `sdtd backup` and `sdtd restore`.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
+case $1 in
+    # The hook of a restore that was interrupted may still be loading.
+    stage | restore | discard) exec 9>"$DATA/restore.lock" && flock 9 || exit 2 ;;
+esac
 run_tool HbaseBackup "$1"

@@ -117,7 +117,7 @@ public final class HbaseBackup {
             var table = tables[number];
             try {
                 var snapshot = takeSnapshot(table, prefix + number);
-                var report = snapshot.summarize(scratch);
+                var report = snapshot.summarize();
                 snapshot.export(dump, snapshot.name + "/");
                 dump.add(snapshot.name + "/" + (admin.isTableEnabled(table) ? ENABLED : DISABLED), new byte[0]);
                 admin.deleteSnapshot(snapshot.name);
@@ -134,7 +134,7 @@ public final class HbaseBackup {
         for (int attempt = 1; ; attempt++) {
             try {
                 admin.snapshot(name, table);
-                return new TableSnapshot(configuration, root, name);
+                return new TableSnapshot(configuration, root, name, scratch);
             } catch (HBaseSnapshotException error) {
                 if (attempt == MAX_SNAPSHOT_ATTEMPTS) {
                     throw error;
@@ -178,7 +178,7 @@ public final class HbaseBackup {
 
         var snapshots = new ArrayList<TableSnapshot>();
         for (var marker : markers) {
-            var snapshot = new TableSnapshot(configuration, marker.getParent(), marker.getParent().getName());
+            var snapshot = new TableSnapshot(configuration, marker.getParent(), marker.getParent().getName(), scratch);
             // A region server aborts if it can't load a table's coprocessor.
             TableDescriptorChecker.sanityCheck(configuration, snapshot.getDescriptor());
             snapshots.add(snapshot);
@@ -186,7 +186,7 @@ public final class HbaseBackup {
 
         for (int index = 0; index < snapshots.size(); index++) {
             if (isTrial) {
-                System.err.println(snapshots.get(index).summarize(scratch));
+                System.err.println(snapshots.get(index).summarize());
             } else {
                 replaceTable(snapshots.get(index), markers.get(index).getName().equals(ENABLED));
             }

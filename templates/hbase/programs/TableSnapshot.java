@@ -1,10 +1,14 @@
 // Written by sdtd; it is overwritten by the next deploy.
 import java.io.IOException;
 import java.io.OutputStream;
+import java.security.NoSuchAlgorithmException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.LinkedHashSet;
+import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
@@ -19,6 +23,8 @@ import org.apache.hadoop.hbase.client.Scan;
 import org.apache.hadoop.hbase.client.TableDescriptor;
 import org.apache.hadoop.hbase.errorhandling.ForeignExceptionDispatcher;
 import org.apache.hadoop.hbase.io.HFileLink;
+import org.apache.hadoop.hbase.mob.MobConstants;
+import org.apache.hadoop.hbase.mob.MobUtils;
 import org.apache.hadoop.hbase.monitoring.TaskMonitor;
 import org.apache.hadoop.hbase.regionserver.MemStoreLAB;
 import org.apache.hadoop.hbase.regionserver.StoreFileInfo;
@@ -26,6 +32,7 @@ import org.apache.hadoop.hbase.snapshot.RestoreSnapshotHelper;
 import org.apache.hadoop.hbase.snapshot.SnapshotDescriptionUtils;
 import org.apache.hadoop.hbase.snapshot.SnapshotManifest;
 import org.apache.hadoop.hbase.snapshot.SnapshotReferenceUtil;
+import org.apache.hadoop.hbase.util.Bytes;
 import org.apache.hadoop.hbase.util.CommonFSUtils;
 
 /**
@@ -35,15 +42,22 @@ import org.apache.hadoop.hbase.util.CommonFSUtils;
  * {@code archive}. That tool itself needs MapReduce, and can't write to a stream.
  */
 final class TableSnapshot {
+    private interface CellVisitor {
+        void visit(Cell cell) throws IOException;
+    }
+
     final String name;
     private final Configuration configuration;
     private final FileSystem files;
     private final Path root;
     private final Path directory;
+    private final Path scratch;
     private final SnapshotManifest manifest;
 
-    TableSnapshot(Configuration settings, Path root, String name) throws IOException {
+    /** {@code scratch} is a directory of the same file system, in which regions are opened. */
+    TableSnapshot(Configuration settings, Path root, String name, Path scratch) throws IOException {
         this.name = name;
+        this.scratch = scratch;
         files = root.getFileSystem(settings);
         this.root = files.makeQualified(root);
         configuration = new Configuration(settings);
@@ -59,37 +73,22 @@ final class TableSnapshot {
     }
 
     /**
-     * Opens the regions in this process, reads all cells, and returns the lines that report them. A table with expiring cells gets no
-     * digest: when one expires, an older version can take its place.
-     *
-     * @param scratch a directory of the same file system for the regions' links
+     * Reads all cells, and returns the lines that report them. A table with expiring cells gets no digest: when one expires, an older
+     * version can take its place.
      */
-    String summarize(Path scratch) throws Exception {
+    String summarize() throws IOException, NoSuchAlgorithmException {
         var table = getDescriptor().getTableName().getNameAsString();
         var digests = new Digests();
-        long count = 0;
-        long expiring = 0;
-        var links = new Path(scratch, UUID.randomUUID().toString());
-        try {
-            for (var region : linkRegions(links)) {
-                // The batch bounds the memory that a wide row takes.
-                var scan = new Scan().readAllVersions().setBatch(10).setCacheBlocks(false);
-                try (var scanner = new ClientSideRegionScanner(configuration, files, links, getDescriptor(), region, scan, null)) {
-                    for (var result = scanner.next(); result != null; result = scanner.next()) {
-                        for (var cell : result.rawCells()) {
-                            var digest = digests.streamOf(table);
-                            PrivateCellUtil.writeFlatKey(cell, (OutputStream) digest);
-                            digest.write(cell.getValueArray(), cell.getValueOffset(), cell.getValueLength());
-                            count++;
-                            expiring += isExpiring(cell) ? 1 : 0;
-                        }
-                    }
-                }
-            }
-        } finally {
-            files.delete(links, true);
-        }
-        return expiring == 0 ? digests.formatCount(table, count) : "@count " + count + " " + table + "\n@expiring " + expiring + " " + table;
+        var digest = digests.streamOf(table);
+        var count = new AtomicLong();
+        var expiring = new AtomicLong();
+        visitCells(new Scan(), cell -> {
+            PrivateCellUtil.writeFlatKey(cell, (OutputStream) digest);
+            digest.write(cell.getValueArray(), cell.getValueOffset(), cell.getValueLength());
+            count.incrementAndGet();
+            expiring.addAndGet(isExpiring(cell) ? 1 : 0);
+        });
+        return expiring.get() == 0 ? digests.formatCount(table, count.get()) : "@count " + count + " " + table + "\n@expiring " + expiring + " " + table;
     }
 
     /** Adds the manifest and the HFiles to a dump, with their paths below the root after a prefix. */
@@ -97,7 +96,9 @@ final class TableSnapshot {
         for (var file : files.listStatus(directory)) {
             dump.add(prefix + relativize(file.getPath()), files.open(file.getPath()));
         }
-        for (var link : listFiles()) {
+        var links = listFiles();
+        links.addAll(listMobFiles().values());
+        for (var link : links) {
             // A link follows its file if a compaction moves that to the archive meanwhile.
             dump.add(prefix + relativize(link.getArchivePath()), link.open(files));
         }
@@ -106,6 +107,21 @@ final class TableSnapshot {
     /** Moves an unpacked snapshot below HBase's root. The manifest is first, since it keeps the master's cleaner from the HFiles. */
     void moveTo(Path hbaseRoot) throws IOException {
         var links = listFiles();
+        var mobFiles = listMobFiles();
+        mobFiles.values().removeAll(links);
+        var live = new Configuration(configuration);
+        CommonFSUtils.setRootDir(live, hbaseRoot);
+        // Cloning only links the files of the manifest, and the cleaner deletes a file to which nothing links.
+        for (var mobFile : mobFiles.entrySet()) {
+            var family = mobFile.getKey().getParent().getName();
+            var target = mobFile.getValue().getArchivePath();
+            var region = target.getParent().getParent();
+            var folder = MobUtils.getMobFamilyPath(live, getDescriptor().getTableName(), family);
+            files.delete(new Path(folder, mobFile.getKey().getName()), false);
+            HFileLink.create(live, files, folder, CommonFSUtils.getTableName(region.getParent()), region.getName(), target.getName(), true);
+            links.add(mobFile.getValue());
+        }
+
         move(directory, new Path(hbaseRoot, relativize(directory)));
         for (var link : links) {
             var target = new Path(hbaseRoot, relativize(link.getArchivePath()));
@@ -113,6 +129,26 @@ final class TableSnapshot {
             if (!isReadable(target)) {
                 move(link.getArchivePath(), target);
             }
+        }
+    }
+
+    /** Opens the regions in this process, and visits all versions of the cells that a scan selects. */
+    private void visitCells(Scan scan, CellVisitor visitor) throws IOException {
+        // The batch bounds the memory that a wide row takes.
+        scan.readAllVersions().setBatch(10).setCacheBlocks(false);
+        var links = new Path(scratch, UUID.randomUUID().toString());
+        try {
+            for (var region : linkRegions(links)) {
+                try (var scanner = new ClientSideRegionScanner(configuration, files, links, getDescriptor(), region, scan, null)) {
+                    for (var result = scanner.next(); result != null; result = scanner.next()) {
+                        for (var cell : result.rawCells()) {
+                            visitor.visit(cell);
+                        }
+                    }
+                }
+            }
+        } finally {
+            files.delete(links, true);
         }
     }
 
@@ -143,6 +179,25 @@ final class TableSnapshot {
             var link = HFileLink.createPath(getDescriptor().getTableName(), owner, family, path.getName());
             links.add(HFileLink.buildFromHFileLinkPattern(configuration, link));
         });
+        return links;
+    }
+
+    /**
+     * Returns the files with large values (MOB) to which cells refer, by {@code FAMILY/LINK}. The manifest lacks those that a clone, such
+     * as a restored table, has only a link to.
+     */
+    private Map<Path, HFileLink> listMobFiles() throws IOException {
+        var links = new HashMap<Path, HFileLink>();
+        if (MobUtils.hasMobColumns(getDescriptor())) {
+            visitCells(new Scan().setAttribute(MobConstants.MOB_SCAN_RAW, Bytes.toBytes(true)), cell -> {
+                if (MobUtils.isMobReferenceCell(cell)) {
+                    var owner = MobUtils.getTableName(cell).orElse(getDescriptor().getTableName());
+                    var family = Bytes.toString(CellUtil.cloneFamily(cell));
+                    var link = HFileLink.createPath(owner, MobUtils.getMobRegionInfo(owner).getEncodedName(), family, MobUtils.getMobFileName(cell));
+                    links.put(link, HFileLink.buildFromHFileLinkPattern(configuration, link));
+                }
+            });
+        }
         return links;
     }
 

@@ -14,6 +14,7 @@ import java.util.Set;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.LocatedFileStatus;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.hdfs.DistributedFileSystem;
 import org.apache.hadoop.hdfs.HdfsConfiguration;
 
 /**
@@ -21,14 +22,14 @@ import org.apache.hadoop.hdfs.HdfsConfiguration;
  * minutes after its DataNode has died.
  */
 public final class SoleCopies {
-    private final FileSystem files;
+    private final DistributedFileSystem files;
     private final boolean isAnyLost;
     /** The addresses of the DataNodes that keep their data. */
     private final Set<String> remaining = new HashSet<>();
     private final Set<String> names = new LinkedHashSet<>();
 
     private SoleCopies() throws IOException {
-        files = FileSystem.get(new HdfsConfiguration());
+        files = (DistributedFileSystem) FileSystem.get(new HdfsConfiguration());
         isAnyLost = !System.getenv("SDTD_LOST").isBlank();
         Collections.addAll(remaining, (System.getenv("SDTD_ADDRESS") + " " + System.getenv("SDTD_PEERS")).split(" "));
         remaining.removeAll(Arrays.asList(System.getenv("SDTD_LOST").split(" ")));
@@ -38,7 +39,10 @@ public final class SoleCopies {
         var output = new PrintStream(new FileOutputStream(FileDescriptor.out), true, UTF_8);
         try {
             var hook = new SoleCopies();
-            hook.visit(new Path("/"));
+            // The files of a single DataNode get their replicas as soon as others join: see hooks/copies.sh.
+            if (hook.isAnyLost || hook.files.getDataNodeStats().length > 1) {
+                hook.visit(new Path("/"));
+            }
             hook.names.forEach(name -> output.println("@sole " + name));
         } catch (IOException error) {
             System.err.println(DumpStream.summarize(error));

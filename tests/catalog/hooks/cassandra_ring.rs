@@ -45,6 +45,23 @@ fn set_up_server(shell: &Shell, own: &str, [peers, up, ring]: [&str; 3]) -> Hook
 }
 
 #[test]
+fn a_keyspace_is_named_if_the_lost_servers_can_have_all_its_replicas() {
+    for shell in installed_shells() {
+        for (lost, named) in [("", ""), ("a b", ""), ("a b c", "@sole velib")] {
+            let host =
+                set_up_server(&shell, "1", ["2 3", "1", "1 2 3"]).with_env("SDTD_LOST", lost);
+            host.write("config/keyspaces.json", "{\n}\n");
+            let expected = (Some(0), named.to_owned());
+            assert_eq!(
+                host.run("cassandra/hooks/sole-copies.sh"),
+                expected,
+                "{lost}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_server_streams_its_data_unless_it_starts_a_new_cluster() {
     // Columns: the case, whether other servers have data, this server, [its peers, those that
     // answer, the ring's members], and the marker file that the hook leaves.

@@ -190,11 +190,15 @@ fn a_damaged_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
         create table "Lost" (id int primary key); insert into "Lost" values (1);
         create table refers (id int references "Lost"); insert into refers values (1); checkpoint;
 END
-        file=$(echo "select current_setting('data_directory') || '/' || pg_relation_filepath('\"Lost\"')" | sql); rm "$file""#,
+        file=$(echo "select pg_relation_filepath('\"Lost\"')" | sql); sdtd stop --only postgresql --yes
+        for copy in $(find local -path "*/$file"); do printf XXXX | dd of=$copy bs=1 seek=8000 conv=notrunc; done
+        sdtd start --yes"#,
     );
 
     let backup = bench.run("sdtd backup --to damaged").assert_code(1);
     backup.assert_contains(&[r#"the table app.public."Lost" can't be read"#]);
+    let status = bench.run("sleep 2; sdtd status").assert_code(4);
+    status.assert_contains(&["pages of the database app have a wrong checksum"]);
     let restore = "echo 'delete from refers' | sql; sdtd restore --from damaged --replace --yes";
     bench
         .run(restore)

@@ -7,7 +7,7 @@ use crate::support::dashboard::wait_for;
 use crate::support::golden::project_path;
 
 /// The time to live that passes during a test. It outlasts a backup and a restore.
-const SHORT_TTL: Duration = Duration::from_secs(330);
+const SHORT_TTL: Duration = Duration::from_secs(400);
 
 const ZOOKEEPER_AND_HDFS: &str = "x: { jvm: &quick [-XX:TieredStopAtLevel=1] }
 services:

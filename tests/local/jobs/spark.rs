@@ -34,6 +34,7 @@ pub fn no_edit_loses_repeats_or_misroutes_messages() {
             ("unnamed", unnamed_queries_keep_their_own_checkpoints),
             ("topic", a_checkpoint_of_another_topic_is_refused),
             ("failed", failed_versions_leave_neither_state_nor_files),
+            ("limits", old_states_and_the_logs_of_executors_are_limited),
         ],
     );
 }
@@ -106,6 +107,33 @@ stream.writeStream.format("text").queryName("files").option("checkpointLocation"
     let read = |folder: &str| bench.run(&format!("cat {}/{folder}/part-* | sort", work.display()));
     assert_eq!(read("output").stdout, "b1\n");
     assert_eq!(read("output.before-*").stdout, "a1\na2\n");
+}
+
+fn old_states_and_the_logs_of_executors_are_limited(bench: &Workbench<'_>) {
+    let code = r#"def shout(text):
+    for _ in range(30_000):
+        print("x" * 1000, file=sys.stderr)
+    return text
+write(read("a").select(F.udf(shout)("value").alias("value")), "b").start()"#;
+    write_program(bench, code);
+    bench.deploy().assert_success();
+    bench.send("a", "m1");
+    bench.assert_topic("b", "m1");
+    let logs = format!(
+        "cat $(find {} -name 'stderr*') | wc -c",
+        bench.host_path("var").display()
+    );
+    let bytes: u64 = bench.run(&logs).stdout.trim().parse().unwrap();
+    assert!((5_000_000..15_000_000).contains(&bytes), "{bytes}");
+
+    for _ in 0..4 {
+        bench
+            .run("sdtd jobs start NAME --fresh --yes")
+            .assert_success();
+    }
+    let states = bench.host_path("var/lib/spark/storage/jobs/NAME/state");
+    let count = bench.run(&format!("ls {} | wc -l", states.display()));
+    assert!(matches!(count.stdout.trim(), "3" | "4"), "{count}");
 }
 
 fn failed_versions_leave_neither_state_nor_files(bench: &Workbench<'_>) {

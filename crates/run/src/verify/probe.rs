@@ -28,6 +28,8 @@ const WITHIN_IF_OFF: Duration = Duration::from_millis(700);
 const ANSWER_LIMIT: usize = 1 << 20;
 /// The most bytes of an HTTP body that are shown as the reason of a failed probe.
 const LONGEST_REASON: usize = 500;
+/// The exit code of a shell that does not find a command.
+const NOT_FOUND: i32 = 127;
 
 /// Checks instances and services with probes, through the connected hosts.
 #[derive(Clone)]
@@ -446,6 +448,10 @@ impl Prober {
             Some(1) => ProbeAnswer::NotYet(
                 last.unwrap_or_else(|| format!("{hook} reports that it is not ready yet")),
             ),
+            // An earlier sdtd has deployed the instance.
+            Some(NOT_FOUND) if last.as_ref().is_some_and(|line| line.contains(hook)) => {
+                ProbeAnswer::Broken(format!("its host lacks {hook}: `sdtd deploy` sends it"))
+            }
             code => {
                 let output = &answer.lines;
                 debug!(instance = %member.id, hook, code, ?output, "a hook is broken");
