@@ -150,12 +150,12 @@ public final class HdfsBackup {
             if (content == null) {
                 return;
             }
-            // The client would try such a block again for many seconds.
-            if (content.getAllBlocks().stream().anyMatch(block -> block.isCorrupt() || block.getLocations().length == 0)) {
-                throw new IOException("a block is missing or corrupt");
-            }
             // The NameNode does not know the length of a file that is still open.
             entry.length = content.getVisibleLength();
+            // The client would try such a block again for many seconds. It refuses to list the blocks of an empty file.
+            if (entry.length > 0 && content.getAllBlocks().stream().anyMatch(block -> block.isCorrupt() || block.getLocations().length == 0)) {
+                throw new IOException("a block is missing or corrupt");
+            }
         } catch (IOException error) {
             failure = error;
         }
