@@ -124,12 +124,13 @@ fn allowed_names<'a>(
         | "DrainHooks.before_removal" => {
             ("hook", files.filter(|path| is_hook_path(path)).collect())
         }
-        "RoleFileSpec.template" | "InitStepSpec.again_after" => {
+        "RoleFileSpec.template" | "InitStepSpec.again_after" | "ShellSpec.setup" => {
             ("file", check.folder.template_paths().collect())
         }
         "RoleFileSpec.dynamic_keys" | "ConfigKeys.known_keys" => ("file", files.collect()),
         "Probe.any_of_role.role"
         | "SettingConflict.on_different_hosts"
+        | "ShellSpec.role"
         | "JobCapacitySpec.role" => ("role", roles.collect()),
         "RoleSpec.never_with" => (
             "other role",

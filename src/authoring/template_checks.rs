@@ -32,7 +32,7 @@ pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
     for entry in check
         .entries
         .iter()
-        .filter(|entry| entry.path.starts_with("roles."))
+        .filter(|entry| entry.path.starts_with("roles.") || entry.path.starts_with("shell."))
     {
         let Some(text) = entry.text() else { continue };
         let span = entry.node.span;

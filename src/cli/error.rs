@@ -16,6 +16,8 @@ pub enum CommandError {
     Reported(FailureKind),
     /// The user has answered a question with no.
     Declined,
+    /// A command of the user has failed, and sdtd ends with its exit code.
+    Exited(u8),
 }
 
 impl CommandError {
@@ -25,6 +27,16 @@ impl CommandError {
             Self::Failed(failure) => failure.kind,
             Self::Reported(kind) => *kind,
             Self::Declined => FailureKind::Usage,
+            Self::Exited(_) => FailureKind::Failed,
+        }
+    }
+
+    /// Returns the result of a command of the user that has ended with this exit code.
+    pub fn of_exit_code(code: u8) -> CommandResult {
+        if code == 0 {
+            Ok(())
+        } else {
+            Err(Self::Exited(code))
         }
     }
 }

@@ -30,7 +30,9 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ),
     (
         "Use it",
-        &["topics", "produce", "consume", "groups", "jobs"],
+        &[
+            "topics", "produce", "consume", "groups", "jobs", "shell", "connect",
+        ],
     ),
     (
         "Change it",

@@ -21,7 +21,7 @@ use crate::exit_code::exit_code;
 
 use self::args::global::GlobalArgs;
 use self::commands::change::{maintain, migrate, rebalance, rollback, scale, start_stop, upgrade};
-use self::commands::data::{consume, groups, jobs, produce, topics};
+use self::commands::data::{connect, consume, groups, jobs, produce, shell, topics};
 use self::commands::fix::{disconnect, exec, explain, history, replace, support, unlock};
 use self::commands::look::{dashboard, diagram, logs, serve_dashboard, status, top, watch};
 use self::commands::protect::{backup, restore, secret, security, users};
@@ -87,6 +87,16 @@ enum Command {
     /// List, stop and start jobs, and show their logs.
     #[command(subcommand)]
     Jobs(jobs::JobsCommand),
+    /// Open a service's client, or a shell of an app, job or host.
+    ///
+    /// It runs on a healthy host, and is logged in already. It passes on input, output, signals and
+    /// the exit code, so it also works in pipes.
+    Shell(shell::ShellArgs),
+    /// Bring the cluster's ports to localhost, through SSH.
+    ///
+    /// Without a command it prints the addresses and waits. With an app's name, the command gets
+    /// that app's variables, which then point at these ports.
+    Connect(connect::ConnectArgs),
     /// Watch hosts, instances, topics and groups live.
     Top(top::TopArgs),
     /// Serve a live web page, and metrics for Prometheus.
@@ -243,8 +253,9 @@ pub fn main() -> ExitCode {
 
     let code = match runtime.block_on(run_command(&cli)) {
         Ok(()) => ExitCode::SUCCESS,
-        // The standard output of `consume` holds nothing but messages.
-        Err(failure) if matches!(cli.command, Command::Consume(_)) => {
+        Err(CommandError::Exited(code)) => ExitCode::from(code),
+        // The standard output of these holds nothing but the user's data.
+        Err(failure) if matches!(cli.command, Command::Consume(_) | Command::Shell(_)) => {
             report_error(&cli.global.without_screen(), &failure)
         }
         Err(failure) => report_error(&cli.global, &failure),
@@ -277,6 +288,8 @@ async fn run_command(cli: &Cli) -> CommandResult {
         Command::Consume(args) => consume::run_consume_command(global, args).await?,
         Command::Groups(command) => groups::run_groups_command(global, command).await?,
         Command::Jobs(command) => jobs::run_jobs_command(global, command).await?,
+        Command::Shell(args) => shell::run_shell_command(global, args).await?,
+        Command::Connect(args) => connect::run_connect_command(global, args).await?,
         Command::Top(args) => top::run_top_command(global, args).await?,
         Command::Dashboard(args) => dashboard::run_dashboard_command(global, args).await?,
         Command::ServeDashboard(args) => serve_dashboard::run_serve_dashboard_command(args).await?,

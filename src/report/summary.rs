@@ -16,6 +16,8 @@ use super::table::format_table;
 
 /// The exit code of a plan with changes to make.
 const PENDING: u8 = 10;
+const WORK_ON_IT: &str =
+    "`sdtd shell NAME` opens a client; `sdtd connect` brings these to localhost.";
 
 /// Returns the lines at the end of a run: tables of instances and hosts, failures, the result, and
 /// what to do next.
@@ -32,6 +34,9 @@ pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
             .map(|error| lines::problem_lines("", error)),
     );
     blocks.extend(address_blocks(&summary.addresses));
+    if !summary.addresses.is_empty() {
+        blocks.push(vec![format!("  {WORK_ON_IT}")]);
+    }
     blocks.push(final_lines(summary));
 
     let mut all = Vec::new();
@@ -110,6 +115,16 @@ fn instance_table(instances: &[InstanceSummary]) -> Vec<String> {
         })
         .collect();
     table_lines(&["Instance", "Address", "State", "Version"], &rows)
+}
+
+/// Returns the addresses below their headings, with an empty line after each group.
+#[must_use]
+pub fn address_lines(addresses: &[ClientAddress]) -> Vec<String> {
+    let blocks = address_blocks(addresses).into_iter();
+    let blocks = blocks.filter(|block| !block.is_empty());
+    blocks
+        .flat_map(|block| block.into_iter().chain([String::new()]))
+        .collect()
 }
 
 /// Returns the addresses for clients, and those of web pages, each below a heading.

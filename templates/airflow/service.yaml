@@ -54,6 +54,7 @@ references:
     {{ "https" if security.uses_tls else "http" }}://{{ load_balancer }}:{{ web.listen_port }}
   user: admin
   password: "{{ services.airflow.settings.password }}"
+shell: { role: scheduler, setup: files/shell.sh.j2 }
 external_state: [{ in: postgresql, paths: [airflow], is_data: true }]
 security:
   exposure:

@@ -1,6 +1,6 @@
 title: Apache Cassandra
 description: a database for many writes, in which every server is equal
-needs: [java, ecj]
+needs: [java, ecj, { service: python, when: &with-cqlsh { cqlsh: true } }, { service: cqlsh, when: *with-cqlsh }]
 versions:
   "5.0.9": { requires: { java: "11" }, at_most: { java: "17" }, values: { jamm: "0.4.0" } }
 package:
@@ -84,6 +84,7 @@ warns:
 settings:
   password: { type: secret, help: "the password of the user `admin`, which clients need with `security: on`; can't change", fixed: true }
   datacenter: { type: text, help: "the name of the data center of all servers; can't change after the first deployment", default: dc1, fixed: true }
+  cqlsh: { type: boolean, help: "whether its hosts get Python and `cqlsh`, for `sdtd shell`; this machine needs `pip` for that", default: true }
   keyspaces:
     type: map
     help: keyspaces by name; an entry that is removed leaves its keyspace as it is
@@ -101,6 +102,10 @@ references:
   port: "{{ services.cassandra.server[0].ports.cql }}"
 tools:
   - { name: nodetool, command: "sh '{{ paths.config }}/nodetool.sh'" }
+shell:
+  command: cqlsh
+  env: { CQLSH_HOST: "{{ host.local_address }}", CQLSH_PORT: "{{ instance.ports.cql }}" }
+  setup: files/shell.sh.j2
 profile:
   env: { CASSANDRA_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]

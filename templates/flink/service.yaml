@@ -5,10 +5,13 @@ needs:
   - ecj
   - { service: zookeeper, when: { standby: true, storage: hdfs }, or_if_present: true }
   - { service: hdfs, when: { storage: hdfs } }
+  - { service: flink-sql, when: { sql_client: true }, same_version: true }
 versions:
   # The jobs stop with a savepoint before an upgrade, since processes of two versions can't run a job together.
   "2.3.0": { upgrade_from: ["2.2.1"] }
-  "2.2.1": { no_upgrade_from: { "2.3.0": Flink does not promise to read the savepoints of a later version } }
+  "2.2.1":
+    no_upgrade_from: { "2.3.0": Flink does not promise to read the savepoints of a later version }
+    settings: { sql_client: false }
 package:
   link: /opt/flink
   checksums: packages/checksums.txt
@@ -62,6 +65,7 @@ settings:
   standby: { type: boolean, help: whether there are several JobManagers, default: false, true_if_several: jobmanagers }
   password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
   slots: { type: integer, help: the slots of each TaskManager; a job needs as many as its parallelism, default: 2 }
+  sql_client: { type: boolean, help: "whether its hosts get the SQL client, for `sdtd shell`", default: true }
 refuses:
   - when: { storage: local, standby: true }
     because: "a second JobManager can't read the checkpoints on the disk of the first one"
@@ -83,6 +87,11 @@ jobs:
     help: raise `taskmanagers:` or `slots:` of flink, or lower a job's `parallelism`
 tools:
   - { name: flink, command: "sh '{{ paths.config }}/tools/run.sh' org.apache.flink.client.cli.CliFrontend" }
+shell:
+  role: jobmanager
+  command: sql-client.sh
+  env: { HADOOP_CONF_DIR: "{{ paths.config }}/tools" }
+  setup: files/shell.sh.j2
 profile:
   env: { FLINK_HOME: "{{ paths.link }}", FLINK_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]

@@ -98,6 +98,7 @@ references:
 tools:
   - { name: hdfs, command: "sh '{{ paths.config }}/client/run.sh' hdfs" }
   - { name: hadoop, command: "sh '{{ paths.config }}/client/run.sh' hadoop" }
+shell: {}
 profile:
   env: { HADOOP_HOME: "{{ paths.link }}", HADOOP_CONF_DIR: "{{ paths.config }}/client" }
   path: ["{{ paths.link }}/bin"]
@@ -194,7 +195,7 @@ roles:
     ports: { names: 8020, names-http: 9870 }
     addresses:
       # With two NameNodes, clients need HDFS's configuration instead of an address.
-      file system: { port: names, scheme: hdfs, when: { pair: false } }
+      file system: { port: names, scheme: hdfs, when: { pair: false }, no_tunnel: "clients go on to the DataNodes; use `sdtd shell hdfs`" }
       names-ui: { port: names-http, page: true }
     stored_addresses: [names]
     readdress_hook: hooks/readdress.sh

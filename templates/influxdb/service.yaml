@@ -9,7 +9,7 @@ versions: { "1": {} }
 package:
   link: /opt/influxdb
   sources:
-    - distribution: { packages: [influxdb], home: /usr/share/doc/influxdb, units: [influxdb.service] }
+    - distribution: { packages: [influxdb, influxdb-client], home: /usr/share/doc/influxdb, units: [influxdb.service] }
 config:
   # With the section before a dot: `coordinator.query-timeout: 30s`.
   known_keys: config.txt
@@ -39,6 +39,10 @@ references:
     {{- (endpoints | selectattr("title", "eq", "influxdb-queries") | first).listen_port }}
     {%- else %}http://{{ services.influxdb.server[0].at.http }}{% endif %}
   servers: "{% for server in services.influxdb.server %}http://{{ server.at.http }}{{ '' if loop.last else ',' }}{% endfor %}"
+shell:
+  command: influx
+  env: { INFLUX_USERNAME: admin, INFLUX_PASSWORD: "{{ service.password }}" }
+  setup: files/shell.sh.j2
 backup: { hook: hooks/backup.sh, restore_on_each: true, restore_by: rehearsal }
 security:
   exposure:

@@ -306,6 +306,10 @@ tools:
   - { name: kafka-server-stop.sh, command: *by-sdtd }
   - { name: zookeeper-server-start.sh, command: *by-sdtd }
   - { name: zookeeper-server-stop.sh, command: *by-sdtd }
+shell:
+  env:
+    KAFKA_BOOTSTRAP: "{{ members | map(attribute='at.peers' if security.is_closed else 'at.client') | join(',') }}"
+  setup: files/shell.sh.j2
 profile:
   env: { KAFKA_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]
@@ -424,7 +428,7 @@ roles:
     id: { first: 1, last: 999, first_setting: first_id }
     # Programs log in at `secure`. Brokers and sdtd show a certificate at `peers`. Further brokers of a host count up.
     ports: { client: 9092, secure: 9094, peers: 9294, outside: 19092 }
-    addresses: { bootstrap: { port: client }, secure-bootstrap: { port: secure } }
+    addresses: { bootstrap: { port: client, proxy: kafka/proxy }, secure-bootstrap: { port: secure, proxy: kafka/proxy } }
     tls: &tls
       ports: [secure, peers]
       replaced_ports: { client: peers }

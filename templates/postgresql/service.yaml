@@ -181,6 +181,11 @@ warns:
     above: "200"
     because: "each connection is a process of 5 MB or more"
     help: "write a smaller number, and let the applications share connections, for example with PgBouncer"
+shell:
+  command: psql
+  # As the owner of the database for applications, and not by the socket, where every user is trusted.
+  env: { PGHOST: "{{ host.local_address }}", PGPORT: "{{ instance.ports.sql }}", PGUSER: "{{ service.database }}" }
+  setup: files/shell.sh.j2
 profile:
   # For `patronictl`. Only root and the service's user can read the files, which contain the passwords.
   env: { PATRONICTL_CONFIG_FILE: "{{ paths.config }}/patroni" }

@@ -51,7 +51,11 @@ settings:
     fixed: true
   standby: { type: boolean, help: whether there are several masters, default: false, true_if_several: masters }
   password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
-  python: { type: boolean, help: "whether jobs can be Python files; this installs Python and PySpark on Spark's hosts", default: false }
+  python:
+    type: boolean
+    help: "whether jobs can be Python files; this installs Python and PySpark on Spark's hosts"
+    default: false
+    default_with: { jupyter: true }
   rest: { type: boolean, help: "whether the masters accept applications over HTTP, at their port `rest`", default: false }
   cores: { type: integer, help: "the cores that each worker offers; those of its host, but at least 2, if not given" }
 refuses:
@@ -107,6 +111,10 @@ references:
   submit: "{{ (services.spark.home or 'this-host-lacks-spark') ~ '/bin/spark-submit' }}"
 tools:
   - { name: spark-submit, command: "sh '{{ paths.config }}/tools/run.sh' org.apache.spark.deploy.SparkSubmit" }
+shell:
+  role: worker
+  command: "{{ 'pyspark' if service.python }}"
+  setup: files/shell.sh.j2
 profile:
   env: { SPARK_HOME: "{{ paths.link }}", SPARK_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
@@ -138,7 +146,7 @@ roles:
       {%- endif %}
     ports: { master: 7077, master-http: 7080, rest: 6066, job-states: 7079 }
     addresses:
-      master: { port: master, scheme: spark }
+      master: { port: master, scheme: spark, no_tunnel: "executors connect back to their driver; use `sdtd shell spark` or a notebook" }
       ui: { port: master-http, page: true }
     endpoints:
       ui:

@@ -67,6 +67,7 @@ warns:
 tools:
   - name: zkCli.sh
     command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -cp '{{ paths.home }}/lib/*:{{ paths.config }}/tools' org.apache.zookeeper.ZooKeeperMain"
+shell: { command: zkCli.sh, setup: files/shell.sh.j2 }
 profile:
   env: { ZOOKEEPER_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]

@@ -36,6 +36,7 @@ mod lifecycle;
 mod lost_data;
 mod maintain;
 mod migrate;
+mod own_work;
 mod package_relay;
 mod persistent_connections;
 mod postgresql;
@@ -204,6 +205,8 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: apps::routes::routes_behave_like_a_reverse_proxy,
     Long: apps::clients::databases_and_kafka_streams_work_with_security,
     Long: jobs::flink::a_job_writes_to_postgresql_with_its_own_jars,
+    Long: own_work::all_services::each_shell_and_the_first_notebook_work_with_security,
+    Long: own_work::faults::clients_go_on_through_connect_while_hosts_die,
     Long: weather::the_weather_example_survives_dead_hosts_and_a_restore,
     Long: architectures::arm64_and_armhf_hosts_are_deployed_rolled_and_scaled,
     Long: releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,

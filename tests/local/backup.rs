@@ -78,8 +78,8 @@ fn keep_backup_of_new_release(cli: &Cli, shown: &str) {
     }
 }
 
-/// The records with an expiry date in the backup of 1.0 have all expired, so it restores the same on
-/// any day. Its point in InfluxDB's policy `week` was moved back a year for that.
+/// Records with an expiry date are not compared. The point in InfluxDB's policy `week` was moved back
+/// a year in the backup of 1.0, so that it restores the same on any day.
 pub fn the_backups_of_all_releases_are_restored() {
     for release in std::fs::read_dir(project_path("tests/fixtures/backups")).unwrap() {
         let (release, cli) = (release.unwrap().path(), Cli::new());

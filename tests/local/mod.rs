@@ -12,6 +12,7 @@ mod foreign_files;
 mod jobs;
 mod load_balancer;
 mod messages;
+mod own_work;
 mod quickstart;
 mod reassignment;
 mod roll;
@@ -59,6 +60,7 @@ pub const TESTS: &[(Level, &str, fn())] = named_tests![
     Long: examples::the_jobs_of_the_streams_example_produce_their_results,
     Long: external_clients::a_broker_is_reached_through_a_forwarded_port,
     Long: foreign_files::other_peoples_files_survive_killed_runs,
+    Lab: own_work::a_shell_and_tunnels_behave_like_local_commands,
     Lab: jobs::spark_runs_a_job_in_python,
     Long: jobs::flink::state_is_restored_only_where_it_fits_and_is_reported,
     Long: jobs::spark::no_edit_loses_repeats_or_misroutes_messages,

@@ -102,6 +102,37 @@ impl Browser {
         }
     }
 
+    /// Accepts certificates of unknown authorities, such as the cluster's own.
+    pub fn ignore_certificate_errors(&mut self) {
+        self.call(
+            "Security.setIgnoreCertificateErrors",
+            json!({ "ignore": true }),
+        );
+    }
+
+    /// Chooses an item of JupyterLab's menu, which only follows the real mouse.
+    pub fn choose_menu_item(&mut self, menu: &str, item: &str) {
+        for (class, label) in [("lm-MenuBar-itemLabel", menu), ("lm-Menu-itemLabel", item)] {
+            let find = format!(
+                "[...document.getElementsByClassName('{class}')].find(e => e.innerText == {}).getBoundingClientRect().toJSON()",
+                json!(label)
+            );
+            let area = wait_for(label, 60, || {
+                let area = self.evaluate(&find);
+                area["x"]
+                    .as_f64()
+                    .zip(area["y"].as_f64())
+                    .ok_or(String::new())
+            });
+            for kind in ["mouseMoved", "mousePressed", "mouseReleased"] {
+                self.call(
+                    "Input.dispatchMouseEvent",
+                    json!({ "type": kind, "x": area.0 + 5.0, "y": area.1 + 5.0, "button": "left", "clickCount": 1 }),
+                );
+            }
+        }
+    }
+
     /// Adds a header such as `Name: value` to all requests.
     pub fn send_header(&mut self, header: &str) {
         let (name, value) = header.split_once(": ").unwrap();

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::cli::{Cli, CommandOutput, RunningCommand};
+use super::dashboard::wait_for;
 
 /// The seconds after which [`with_sudo_answers`] gives up.
 const SCRIPT_TIMEOUT: u64 = 600;
@@ -76,4 +77,27 @@ pub fn with_sudo_answers(cli: &Cli, script: &str, answers: &[&str]) -> CommandOu
     let output = running.wait(SCRIPT_TIMEOUT);
     assert_eq!(typed, answers.len(), "{output}\ntoo few prompts");
     output
+}
+
+/// Runs a shell script on a pseudo-terminal. For each pair of `dialog` it waits until the text is
+/// printed, and then types the keys.
+#[track_caller]
+pub fn converse(cli: &Cli, script: &str, dialog: &[(&str, &str)]) -> CommandOutput {
+    let mut command = cli.shell("exec script -qec \"stty rows 40 cols 160; $SCRIPT\" /dev/null");
+    command.env("SCRIPT", script).env("TERM", "xterm");
+    let mut running = RunningCommand::start(command.stdin(Stdio::piped()));
+    let mut keyboard = running.take_stdin();
+
+    let mut seen = 0;
+    for (text, keys) in dialog {
+        seen = wait_for(text, 240, || {
+            let screen = running.stdout_so_far();
+            let found = screen.get(seen..).and_then(|new| new.find(text));
+            found.map(|at| seen + at + text.len()).ok_or(screen)
+        });
+        // A program may change the terminal's mode after its prompt, and drop earlier input.
+        std::thread::sleep(Duration::from_secs(1));
+        keyboard.write_all(keys.as_bytes()).unwrap();
+    }
+    running.wait(SCRIPT_TIMEOUT)
 }

@@ -42,6 +42,7 @@ pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};
 pub use super::setting_condition::{ServiceDependency, SettingCondition};
 pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
+pub use super::shell_spec::ShellSpec;
 pub use super::topic_client::{OwnTopicSpec, ServiceLoginSpec};
 pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
 
@@ -112,6 +113,9 @@ pub struct ServiceDescriptor {
     /// Additions to the login shells on the hosts.
     #[serde(default)]
     pub profile: Option<ShellProfile>,
+    /// What `sdtd shell` opens for the service. Without it, the service has no shell.
+    #[serde(default)]
+    pub shell: Option<ShellSpec>,
     /// The driver action that creates and changes the inventory's `topics:`, for services that
     /// store messages in topics.
     #[serde(default)]

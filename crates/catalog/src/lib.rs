@@ -51,12 +51,13 @@ mod service_folder;
 mod setting_condition;
 mod setting_conflict;
 mod setting_migration;
+mod shell_spec;
 pub mod template_values;
 mod topic_client;
 mod version_spec;
 
 pub use catalog_error::CatalogError;
-pub use descriptor::{Probe, RoleSpec, ServiceDescriptor};
+pub use descriptor::{Probe, RoleSpec, ServiceDescriptor, ShellSpec};
 pub use dynamic_keys::{DynamicKey, DynamicKeys, parse_dynamic_keys};
 pub use folder_files::{DESCRIPTOR_FILE, service_name_of_folder};
 pub use loader::{Catalog, DrillFile};

@@ -19,6 +19,9 @@ pub struct ServiceLoginSpec {
     /// The topics that it may write.
     #[serde(default)]
     pub write: BTreeSet<String>,
+    /// The topics that it may create, change and delete. For services in which people experiment.
+    #[serde(default)]
+    pub manage: BTreeSet<String>,
     /// The consumer groups that it may join.
     #[serde(default)]
     pub groups: BTreeSet<String>,

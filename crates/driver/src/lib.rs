@@ -15,6 +15,7 @@
 
 mod answer_cache;
 mod change_executor;
+mod client_proxy;
 pub mod drill;
 mod driver_request;
 mod dynamic_configuration;
@@ -33,6 +34,7 @@ mod voters;
 
 pub use answer_cache::AnswerCache;
 pub use change_executor::{ChangeExecutor, ChangeProgress};
+pub use client_proxy::{ClientProxy, LocalAddresses};
 pub use driver_request::DriverRequest;
 pub use dynamic_configuration::DynamicConfiguration;
 pub use feature_upgrade::FeatureUpgrade;

@@ -7,6 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
 use crate::change_executor::ChangeExecutor;
+use crate::client_proxy::ClientProxy;
 use crate::drill::LoadTest;
 use crate::dynamic_configuration::DynamicConfiguration;
 use crate::feature_upgrade::FeatureUpgrade;
@@ -73,6 +74,11 @@ pub trait ServiceDriver: HealthProbe + ChangeExecutor {
 
     /// Finds out what restarts make unavailable.
     fn restart_impact(&self) -> Option<&dyn RestartImpact> {
+        None
+    }
+
+    /// Relays the connections of clients on the operator's machine.
+    fn client_proxy(&self) -> Option<&dyn ClientProxy> {
         None
     }
 

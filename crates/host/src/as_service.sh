@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # as_service user command...: runs a hook as its service's unit would. It has no capabilities and can't gain any, does
-# not see people's homes, and can't write to configuration or packages. Without a user, it runs as it is.
+# not see people's homes, and can't write to configuration, packages or the folders in $SDTD_READ_ONLY.
+# Without a user, it runs as it is.
 as_service() (
   account=$1; shift
   [ -n "$account" ] || exec "$@"
@@ -15,5 +16,7 @@ as_service() (
     for folder in /home /root; do
       case :${SDTD_DATA-} in *:$folder/*) ;; *) [ ! -d $folder ] || mount -n -t tmpfs -o ro hidden $folder ;; esac
     done
+    IFS=:
+    for folder in ${SDTD_READ_ONLY-}; do [ ! -d "$folder" ] || mount -n -o rbind,ro "$folder" "$folder"; done
     exec "$@"' sh "$@"
 )

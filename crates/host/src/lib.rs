@@ -15,6 +15,7 @@
 //!   and `package_upload`. `script_log` describes them in the debug log.
 //! - [`SshConnection`] starts commands and opens tunnels (`port_tunnel`). With
 //!   [`PersistentConnections`] it outlives the run.
+//! - `user_shell` (with `user_shell.sh`) connects a command to the operator's terminal.
 //! - [`lock`] turns the answers of single hosts into the lock of the whole cluster.
 //! - [`HostError`] says why a host gave no answer, and what the user can do.
 //!
@@ -59,6 +60,7 @@ mod steps_tests;
 mod sudo;
 #[cfg(test)]
 mod sync_tests;
+mod user_shell;
 
 pub use connected_hosts::ConnectedHosts;
 pub use direct_network::DirectNetwork;
@@ -77,3 +79,4 @@ pub use shell_host::{CommandChannel, PrivilegeMethod, ShellHost, hook_command};
 pub use ssh_connection::{SocketPaths, SshConnection, SshOptions};
 pub use step_result::{HookResult, StepResult};
 pub use sudo::SudoPassword;
+pub use user_shell::{ShellControl, ShellRequest, WindowSize};

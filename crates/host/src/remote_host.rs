@@ -16,7 +16,7 @@ use super::interactive_script::InteractiveScript;
 use super::lock_request::{LockRequest, LockResponse};
 use super::package_upload::PackageUpload;
 use super::running_command::RunningCommand;
-use super::shell_host::ShellHost;
+use super::shell_host::{CommandChannel, ShellHost};
 use super::step_result::{HookResult, StepResult};
 use super::step_script::HostStatePaths;
 
@@ -209,6 +209,16 @@ impl RemoteHost {
         match self {
             Self::Shell(shell) => shell.reconnect().await,
             Self::Fake(fake) => fake.reconnect(),
+        }
+    }
+
+    /// Reconnects if the SSH connection has ended, without the pause that requests keep after a
+    /// failed attempt. A failure is only logged.
+    pub async fn restore_connection(&self) {
+        if let Self::Shell(shell) = self
+            && let CommandChannel::Ssh(ssh) = &shell.channel
+        {
+            ssh.restore().await;
         }
     }
 

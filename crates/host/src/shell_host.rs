@@ -296,7 +296,9 @@ impl ShellHost {
         report: &(dyn Fn(u64) + Send + Sync),
     ) -> Result<u64, HostError> {
         let command = upload.receiving_command(state_paths);
-        let mut process = self.spawn_command(&command, upload.timeout()).await?;
+        let mut process = self
+            .spawn_command(&self.rights, &command, upload.timeout())
+            .await?;
 
         let mut stdout = BufReader::new(process.stdout);
         let existing = read_existing_size(&mut stdout).await;
@@ -478,17 +480,24 @@ impl ShellHost {
         within: Duration,
     ) -> Result<RunningCommand, HostError> {
         let log = ScriptLog::start(&self.name, purpose, &describe_script(script));
-        let started = async {
-            let mut process = self.spawn_command(READER, within).await?;
-            let text = format!("{script}\n{GO}\n");
-            let sent = process.stdin.write_all(text.as_bytes()).await;
-            sent.and(process.stdin.flush().await)
-                .map_err(connection_lost)?;
-            Ok(process)
-        };
-
+        let started = self.start_unlogged_script(&self.rights, script, within);
         let process = started.await.inspect_err(|error| log.broke_off(error))?;
         Ok(log.follow(process))
+    }
+
+    /// Like `start_script`, but with the given privileges, and without an entry in the debug log.
+    pub(super) async fn start_unlogged_script(
+        &self,
+        rights: &PrivilegeMethod,
+        script: &str,
+        within: Duration,
+    ) -> Result<RunningCommand, HostError> {
+        let mut process = self.spawn_command(rights, READER, within).await?;
+        let text = format!("{script}\n{GO}\n");
+        let sent = process.stdin.write_all(text.as_bytes()).await;
+        sent.and(process.stdin.flush().await)
+            .map_err(connection_lost)?;
+        Ok(process)
     }
 
     pub(super) async fn read_log_tail(
@@ -553,7 +562,7 @@ impl ShellHost {
             stdout,
             stderr,
             end,
-        } = self.spawn_command("sh -s", within).await?;
+        } = self.spawn_command(&self.rights, "sh -s", within).await?;
 
         // All three streams at once, or a full pipe would block the script.
         let write = async {
@@ -574,14 +583,15 @@ impl ShellHost {
         Ok(CommandEnd { code, stderr })
     }
 
-    /// Starts a command with this host's privileges; the host ends it after `within`.
+    /// Starts a command with the given privileges; the host ends it after `within`.
     async fn spawn_command(
         &self,
+        rights: &PrivilegeMethod,
         command: &str,
         within: Duration,
     ) -> Result<RunningCommand, HostError> {
         let limited = format!("timeout -k 10 {} {command}", within.as_secs().max(1));
-        let command = match &self.rights {
+        let command = match rights {
             PrivilegeMethod::No => limited,
             PrivilegeMethod::Sudo => format!("{AS_ROOT} {limited}"),
             PrivilegeMethod::Password(password) => password.wrap_command(&limited)?,
@@ -597,7 +607,7 @@ impl ShellHost {
             }
         };
 
-        let PrivilegeMethod::Password(password) = &self.rights else {
+        let PrivilegeMethod::Password(password) = rights else {
             return Ok(process);
         };
         tokio::time::timeout(SUDO_WITHIN, password.answer_prompt(process))

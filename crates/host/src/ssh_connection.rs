@@ -193,6 +193,15 @@ impl SshConnection {
         Ok(())
     }
 
+    /// Reconnects if the ssh master has ended.
+    pub(super) async fn restore(&self) {
+        let mut unreachable = self.unreachable.lock().await;
+        if !self.current_master().await.client.is_open() {
+            let error = self.reconnect().await.err();
+            *unreachable = error.map(|error| (SystemTime::now(), error));
+        }
+    }
+
     /// Returns an ssh master that works, and reconnects for that if it must.
     async fn usable_master(&self) -> Result<Arc<SshMaster>, HostError> {
         let master = self.current_master().await;

@@ -3,8 +3,8 @@
 use sdtd_driver::drill::LoadTest;
 use sdtd_driver::messaging::Messaging;
 use sdtd_driver::{
-    DynamicConfiguration, FeatureUpgrade, ReplicaPlacement, RestartImpact, ServiceDriver, Topics,
-    UncleanElections, Users, ValueDiscovery, Voters,
+    ClientProxy, DynamicConfiguration, FeatureUpgrade, ReplicaPlacement, RestartImpact,
+    ServiceDriver, Topics, UncleanElections, Users, ValueDiscovery, Voters,
 };
 
 /// The driver for Kafka. It has no state: each request says which cluster it is for.
@@ -61,6 +61,11 @@ impl ServiceDriver for KafkaDriver {
 
     /// See `replicas/outage.rs`.
     fn restart_impact(&self) -> Option<&dyn RestartImpact> {
+        Some(self)
+    }
+
+    /// See `client_proxy.rs`.
+    fn client_proxy(&self) -> Option<&dyn ClientProxy> {
         Some(self)
     }
 

@@ -32,6 +32,7 @@
 
 mod admin;
 mod change_executor;
+mod client_proxy;
 mod cluster_id;
 mod direct_access;
 mod drill;

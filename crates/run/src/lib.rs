@@ -27,6 +27,7 @@ pub mod observe;
 mod observed;
 pub mod prepare;
 mod session;
+pub mod tunnels;
 pub mod verify;
 
 pub use observed::Observed;

@@ -26,7 +26,7 @@ use crate::authority::IssuedCertificate;
 use crate::secrets::ClusterSecrets;
 
 /// The life of sdtd's own certificate in seconds; commands such as `top` may run for weeks.
-const IDENTITY_LIFE: u64 = 90 * DAY;
+pub(crate) const IDENTITY_LIFE: u64 = 90 * DAY;
 
 /// Why certificates or keys can't be parsed.
 type TlsSetupError = Box<dyn std::error::Error + Send + Sync>;

@@ -18,8 +18,10 @@ mod secret_store;
 mod secrets;
 #[cfg(test)]
 mod tests;
+mod tunnel_identity;
 
 pub use authority::IssuedCertificate;
 pub use credentials::{ClientIdentity, Credentials, TlsDialer};
 pub use secret_store::{SecretStore, forbid_core_files};
 pub use secrets::ClusterSecrets;
+pub use tunnel_identity::TunnelIdentity;

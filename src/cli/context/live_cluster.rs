@@ -12,6 +12,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_monitor::Collector;
+use sdtd_plan::hosts::current_instances::valid_records;
 use sdtd_plan_model::ClusterView;
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_reachable;
@@ -57,6 +58,18 @@ async fn with_hosts(
     work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
 ) -> CommandResult {
     let opened = open_inventory(global, inventory)?;
+    with_opened_inventory(global, opened, command, root_need, work).await
+}
+
+/// Like [`with_reachable_hosts`], for a command that checks its arguments against the inventory
+/// before it connects.
+pub(crate) async fn with_opened_inventory(
+    global: &GlobalArgs,
+    opened: OpenedInventory,
+    command: &str,
+    root_need: RootNeed,
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
     let global = &global.without_stragglers();
     let run = begin_silent_run_with(global, opened, command, root_need).await?;
     let observed = observe_reachable(&run.session).await;
@@ -102,6 +115,18 @@ pub fn create_deployed_prober(run: &CommandRun, observed: &Observed) -> Prober {
 pub fn create_store_prober(run: &CommandRun, observed: &Observed) -> Prober {
     let mut view = ClusterView::clone(&create_deployed_prober(run, observed).view);
     view.members.append(&mut view.leaving);
+    run.session.create_prober(view)
+}
+
+/// Creates a prober for the instances that the hosts' records name. A service that is only in the
+/// inventory has none.
+pub fn create_recorded_prober(run: &CommandRun, observed: &Observed) -> Prober {
+    let mut view = ClusterView::clone(&create_store_prober(run, observed).view);
+    let records: Vec<_> = valid_records(&observed.cluster, &observed.facts).collect();
+    view.members.retain(|member| {
+        let mut recorded = records.iter().flat_map(|record| record.placement.keys());
+        recorded.any(|id| id.service == member.id.service && id.role == member.id.role)
+    });
     run.session.create_prober(view)
 }
 

@@ -3,6 +3,7 @@
 """Runs the command of an app, and tells sdtd how it is doing.
 
 launcher.py run      runs it: all the time, while it holds a lock, on a schedule, or once
+launcher.py exec …   becomes another command, with the app's folder and variables
 launcher.py state    prints the instance's state
 launcher.py ready    fails unless the instance has started, and its port or health path answers
 launcher.py serves   also fails while a load balancer of its route sends it no requests
@@ -256,8 +257,11 @@ class Launcher:
             text = text.replace("${" + name + "}", value)
         return text
 
-    def environment(self) -> dict[str, str]:
-        """Returns the variables of the command: those of sdtd, then the app's own, then its secrets."""
+    def environment(self, runtime: str) -> dict[str, str]:
+        """Returns the variables of the command: those of sdtd, then the app's own, then its secrets.
+
+        The folder `runtime` is created anew, with links to the app's Python and packages.
+        """
         instance = self.instance
         own = dict(APP_NAME=instance["app"], APP_HOST=instance["host"], BIND=instance["bind"])
         own.update(APP_DATA=os.path.join(instance["data"], "files"), TMPDIR=self.tmp)
@@ -265,7 +269,7 @@ class Launcher:
             own["PORT"] = str(instance["port"])
 
         variables = dict(os.environ, HOME=own["APP_DATA"], **own)
-        self.add_runtimes(variables)
+        self.add_runtimes(variables, runtime)
         if self.app.get("timezone"):
             variables["TZ"] = self.app["timezone"]
 
@@ -274,10 +278,9 @@ class Launcher:
         variables.update((key.split()[1], value) for key, value in instance["hidden"].items())
         return variables
 
-    def add_runtimes(self, variables: dict[str, str]) -> None:
+    def add_runtimes(self, variables: dict[str, str], base: str) -> None:
         """Adds the variables by which the command finds Python with its packages, Java and Node."""
         instance = self.instance
-        base = os.path.join(self.tmp, "runtime")
         shutil.rmtree(base, ignore_errors=True)
         os.makedirs(os.path.join(base, "bin"))
         # The wheels fit the system's Python, not another one that an operator's PATH may have first.
@@ -321,7 +324,7 @@ class Launcher:
         process = subprocess.Popen(
             self.command_line(),
             cwd=self.instance["code"],
-            env=self.environment(),
+            env=self.environment(os.path.join(self.tmp, "runtime")),
             stdin=subprocess.DEVNULL,
             start_new_session=True,
             preexec_fn=end_with_parent,
@@ -341,6 +344,19 @@ class Launcher:
                 self.agent.drain(process, stop_within)
             # nginx finishes its requests on SIGQUIT, and cuts them off on SIGTERM.
             stop_process_group(process, signal.SIGQUIT if self.is_static else signal.SIGTERM, stop_within)
+
+    def become_command(self, command: list[str]) -> NoReturn:
+        """Becomes a command of `sdtd shell`. Its runtime is in the shell's temporary folder, since the app is using its own."""
+        environment = self.environment(os.path.join(os.environ["TMPDIR"], "runtime"))
+        os.chdir(self.instance["code"])
+        # Python ignores these, and the command would inherit that.
+        for number in (signal.SIGPIPE, signal.SIGXFSZ):
+            signal.signal(number, signal.SIG_DFL)
+        try:
+            os.execvpe(command[0], command, environment)
+        except OSError as error:
+            print("sdtd shell: %s: %s" % (command[0], error.strerror), file=sys.stderr)
+            sys.exit(NOT_FOUND)
 
     def pause(self) -> None:
         """Sleeps for a moment. Raises LockLost if the instance must not go on."""
@@ -476,8 +492,10 @@ def stop_process_group(process: subprocess.Popen[bytes], stop_signal: int, withi
 
 
 def main() -> None:
+    if len(sys.argv) > 2 and sys.argv[1] == "exec":
+        Launcher().become_command(sys.argv[2:])
     if len(sys.argv) != 2 or sys.argv[1] not in ("run", "state", "ready", "serves", "healthy"):
-        sys.exit("usage: launcher.py run | state | ready | serves | healthy")
+        sys.exit("usage: launcher.py run | exec COMMAND | state | ready | serves | healthy")
     launcher = Launcher()
     if sys.argv[1] == "run":
         launcher.run()

@@ -349,7 +349,7 @@ pub fn a_gigabyte_is_restored_while_a_client_works() {
         let client = start_client(table);
         let took = bench.run(&format!("sdtd {command}")).assert_success().took;
         bench.output("touch enough");
-        let reads = client.wait(60).assert_success();
+        let reads = client.wait(took.as_secs() + 60).assert_success();
         assert_eq!(reads.stderr, "");
         report_progress(&format!(
             "{command}: {took:.0?}, beside {} reads",

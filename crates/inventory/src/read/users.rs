@@ -83,6 +83,7 @@ pub(super) fn add_service_logins(
         }
         login.read.extend(spec.read.clone());
         login.write.extend(spec.write.clone());
+        login.manage.extend(spec.manage.clone());
         login.groups.extend(spec.groups.clone());
         login.transactions.extend(spec.transactions.clone());
         login.inspect |= spec.inspect;

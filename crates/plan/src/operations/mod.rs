@@ -358,8 +358,10 @@ impl FoundOperations {
     /// Makes the changes of a service's instances wait for the topics and users, which it uses.
     pub fn move_behind_resources(&mut self, client: &ServiceName) {
         let of_client = Dependency::Service(client.clone());
+        // Recorded before the first start, a data folder would count as lost.
+        let data_records = Dependency::DataRecords(client.clone());
         for operation in &mut self.operations {
-            if of_client.includes(operation) {
+            if of_client.includes(operation) || data_records.includes(operation) {
                 operation.section = PlanSection::Apps;
                 operation.after.push(Dependency::Resources);
             }

@@ -321,6 +321,12 @@ impl Prober {
         }
     }
 
+    /// Returns the dialer for the addresses that services advertise. It adds TLS on TLS ports.
+    #[must_use]
+    pub fn dialer(&self) -> &dyn Dialer {
+        self.dialer.as_ref()
+    }
+
     /// Opens a stream to a named port of an instance, through the instance's host.
     async fn open_port(&self, member: &InstanceView, port: &str) -> Result<BoxedStream, String> {
         let number = member

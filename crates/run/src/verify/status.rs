@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
@@ -66,6 +68,36 @@ impl Prober {
             .await
             .inspect_err(|_| debug!(instance = %member.id, ?deadline, "no status in time"))
             .unwrap_or_else(|_| InstanceStatus::unavailable("no answer in time"))
+    }
+
+    /// Returns the candidate that first passes `primary`, if one is given, and its `health` probes.
+    pub async fn find_healthy<'a>(
+        &self,
+        candidates: &[&'a InstanceView],
+        primary: Option<&Probe>,
+    ) -> Option<&'a InstanceView> {
+        let check = async |member: &'a InstanceView| {
+            let health = &self.view.role_view(&member.id)?.status.health;
+            for probe in primary.into_iter().chain(health) {
+                if !self.probe_instance(probe, member).await.is_yes() {
+                    return None;
+                }
+            }
+            Some(member)
+        };
+
+        let mut checks: FuturesUnordered<_> = candidates.iter().copied().map(check).collect();
+        let first = async {
+            while let Some(result) = checks.next().await {
+                if result.is_some() {
+                    return result;
+                }
+            }
+            None
+        };
+        tokio::time::timeout(DEADLINE * self.patience, first)
+            .await
+            .ok()?
     }
 
     async fn run_status_probes(
