@@ -158,6 +158,8 @@ enum Command {
     /// Show or follow the logs of instances.
     Logs(logs::LogsArgs),
     /// Run a command as root on all hosts at once.
+    ///
+    /// It gets no input. For a terminal, or the tools of a service, use `sdtd shell`.
     Exec(exec::ExecArgs),
     /// List earlier runs, or show the output of one again.
     ///

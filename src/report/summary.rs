@@ -255,6 +255,8 @@ mod tests {
   Web pages
   db ui       http://oak:80
 
+  `sdtd shell NAME` opens a client; `sdtd connect` brings these to localhost.
+
 ✓ deployed  0ms"
         );
     }

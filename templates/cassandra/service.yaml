@@ -84,7 +84,7 @@ warns:
 settings:
   password: { type: secret, help: "the password of the user `admin`, which clients need with `security: on`; can't change", fixed: true }
   datacenter: { type: text, help: "the name of the data center of all servers; can't change after the first deployment", default: dc1, fixed: true }
-  cqlsh: { type: boolean, help: "whether its hosts get Python and `cqlsh`, for `sdtd shell`; this machine needs `pip` for that", default: true }
+  cqlsh: { type: boolean, help: "whether its hosts get Python and `cqlsh`, for `sdtd shell`", default: true }
   keyspaces:
     type: map
     help: keyspaces by name; an entry that is removed leaves its keyspace as it is

@@ -59,7 +59,7 @@ fn deploy_from_archives<'a>(
 fn run_without_tools(cli: &Cli, arguments: &[&str]) -> String {
     let mut command = cli.sdtd(arguments);
     command
-        .args(["--templates", "catalog"])
+        .env("SDTD_TEMPLATES", "catalog")
         .env("PATH", path_without_build_tools(&cli.path("bin")))
         .env_remove("JAVA_HOME");
     run_with_timeout(&mut command, 1200)
@@ -78,6 +78,8 @@ pub fn kafka_zookeeper_cassandra_and_zeppelin_start_from_archives() {
     );
     let cli = Cli::new();
     let _cluster = deploy_from_archives(&cli, &services, &[], &services);
+    let shell = ["shell", "cassandra", "--", "-e", "describe keyspaces"];
+    assert!(run_without_tools(&cli, &shell).contains("system_schema"));
 }
 
 pub fn hdfs_and_hbase_start_from_archives() {
@@ -96,6 +98,13 @@ pub fn flink_runs_a_job_from_archives() {
     let services = format!("{locked}  flink: {{ jobmanagers: 1, taskmanagers: 1, heap: 256M }}\n");
     let cli = Cli::new();
     let _cluster = deploy_from_archives(&cli, &locked, &["flink"], &services);
+    let shell = [
+        "shell",
+        "flink",
+        "--",
+        "echo 'select 6000 + 42;' | sql-client.sh",
+    ];
+    assert!(run_without_tools(&cli, &shell).contains("6042"));
 }
 
 pub fn spark_runs_a_python_job_from_archives() {

@@ -193,10 +193,13 @@ impl SshConnection {
         Ok(())
     }
 
-    /// Reconnects if the ssh master has ended.
+    /// Reconnects if the ssh master has ended, unless the host has refused the last attempt.
     pub(super) async fn restore(&self) {
         let mut unreachable = self.unreachable.lock().await;
-        if !self.current_master().await.client.is_open() {
+        let was_refused = unreachable
+            .as_ref()
+            .is_some_and(|(_, error)| !error.is_out_of_reach());
+        if !was_refused && !self.current_master().await.client.is_open() {
             let error = self.reconnect().await.err();
             *unreachable = error.map(|error| (SystemTime::now(), error));
         }

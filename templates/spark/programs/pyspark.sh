@@ -1,5 +1,6 @@
 #!/bin/sh
 # Opens Python with a session of Spark, as upstream's pyspark does. Arguments are those of spark-submit.
+# shellcheck disable=SC2089,SC2090 # PySpark splits this variable with shlex, which respects the quotes.
 for argument; do
     PYSPARK_SUBMIT_ARGS="$PYSPARK_SUBMIT_ARGS '$(printf %s "$argument" | sed "s/'/'\\\\''/g")'"
 done

@@ -204,13 +204,7 @@ fn check_notebook(cli: &Cli) {
             .then_some(saved.clone())
             .ok_or(saved)
     });
-    for result in [
-        "image/png",
-        "520000",
-        "system_auth",
-        "333334",
-        "|readings|",
-    ] {
+    for result in ["image/png", "520000", "system_auth", "333334", "|readings|"] {
         assert!(notebook.contains(result), "{result}: {notebook}");
     }
 

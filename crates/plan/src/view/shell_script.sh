@@ -38,9 +38,9 @@ exec$tool_command \"\$@\""
 }
 
 run_command() { # WORD…
-    if ! command -v "$1" >/dev/null; then
-        echo "sdtd shell: there is no command \`$1\` on this host" >&2
-        exit 127
-    fi
-    exec "$@"
+    case $(command -v -- "$1") in
+        */*) exec "$@" ;;
+        '') echo "sdtd shell: there is no command \`$1\` on this host" >&2; exit 127 ;;
+        *) "$@" ;; # built into the shell
+    esac
 }

@@ -134,15 +134,22 @@ async fn restore_connections(mut session: Session, shared: Arc<Shared>) {
     loop {
         sleep(RECONNECT_INTERVAL).await;
         let hosts = session.fleet.hosts();
-        let mut absent: Vec<_> = session.inventory.hosts.values().cloned().collect();
-        absent.retain(|host| !hosts.contains_key(&host.name));
+        // A refused login is not tried again: hosts may ban an address for that.
+        let missing = session.fleet.missing().iter();
+        let absent = missing
+            .filter(|(_, error)| error.is_out_of_reach())
+            .filter_map(|(name, _)| session.inventory.hosts.get(name).cloned());
 
         let restored = join_all(hosts.iter().map(|(_, host)| host.restore_connection()));
-        let (_, returned) = tokio::join!(restored, session.fleet.connector().connect(absent));
-        if !returned.0.is_empty() {
+        let (_, attempt) = tokio::join!(
+            restored,
+            session.fleet.connector().connect(absent.collect())
+        );
+        let returned: Vec<_> = attempt.0.keys().cloned().collect();
+        session.fleet.add_returned_hosts(attempt);
+        if !returned.is_empty() {
             let mut view = ClusterView::clone(&shared.prober().view);
-            view.absent.retain(|host| !returned.0.contains_key(host));
-            session.fleet.add_returned_hosts(returned);
+            view.absent.retain(|host| !returned.contains(host));
             *lock(&shared.prober) = session.create_prober(view);
         }
     }

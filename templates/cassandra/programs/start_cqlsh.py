@@ -1,0 +1,21 @@
+"""Runs cqlsh from its wheels, or from the files of Cassandra's archive: start_cqlsh.py LIBRARIES SERVER_VERSION ARGUMENT…"""
+
+import importlib
+import sys
+from pathlib import Path
+
+
+def main() -> None:
+    libraries, server_version, *arguments = sys.argv[1:]
+    sys.path.insert(0, libraries)
+    for archive in Path(libraries).glob("*.zip"):
+        # As upstream's bin/cqlsh.py: the driver is in a folder inside its zip file.
+        sys.path += [str(archive), str(archive / archive.stem.replace("-internal-only", ""))]
+
+    # cqlsh warns on standard output of any patch release but the one that it was built for.
+    vars(importlib.import_module("cqlshlib.serverversion"))["version"] = server_version
+    importlib.import_module("cqlshlib.cqlshmain").main(arguments, "")
+
+
+if __name__ == "__main__":
+    main()
