@@ -138,6 +138,7 @@ fn commands_of_the_documents_exist() {
             assert!(!words.is_empty(), "{document}: `{line}` has no command");
             let help = sdtd_stdout(&[&words[..], &["--help"]].concat());
             let options = line.split(" #").next().unwrap_or(line).split_whitespace();
+            let options = options.take_while(|word| *word != "--");
             for option in options.filter(|w| w.starts_with("--")) {
                 let option = option.split('=').next().unwrap_or(option);
                 assert!(help.contains(option), "{document}: `{line}`: no {option}");

@@ -183,7 +183,9 @@ fn yaml_examples(document: &str) -> Vec<String> {
 }
 
 fn is_top_level(example: &str) -> bool {
-    example.starts_with("settings:") || example.starts_with("needs:")
+    ["settings:", "needs:", "shell:"]
+        .iter()
+        .any(|key| example.starts_with(key))
 }
 
 #[test]
