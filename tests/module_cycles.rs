@@ -13,7 +13,7 @@ fn find_modules(folder: &Path, parent: &[String], modules: &mut Modules) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
-        if name == "tests" || name.ends_with("_tests") {
+        if name == "tests" {
             continue;
         }
         let module = match name.as_str() {

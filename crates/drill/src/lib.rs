@@ -22,8 +22,6 @@ pub mod drill_run;
 pub mod drill_spec;
 mod health;
 pub mod history;
-#[cfg(test)]
-mod host_script_tests;
 mod killed_move;
 mod killed_restart;
 mod load_process;
@@ -31,4 +29,6 @@ mod observer;
 mod proof;
 mod self_invocation;
 mod target;
+#[cfg(test)]
+mod tests;
 mod topic_replicas;

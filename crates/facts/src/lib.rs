@@ -12,13 +12,13 @@
 //!
 //! Other versions of sdtd read both, so the names of their fields must not change.
 
-#[cfg(test)]
-mod facts_script_tests;
 mod footprint;
 mod ledger;
 mod model;
 mod parse;
 mod request;
+#[cfg(test)]
+mod tests;
 
 pub use footprint::{ExternalPath, RoleFootprint, ServiceFootprint};
 pub use ledger::{Ledger, NeighborCluster, PathClaim};

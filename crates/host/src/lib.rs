@@ -18,48 +18,30 @@
 //! - `user_shell` (with `user_shell.sh`) connects a command to the operator's terminal.
 //! - [`lock`] turns the answers of single hosts into the lock of the whole cluster.
 //! - [`HostError`] says why a host gave no answer, and what the user can do.
-//!
-//! The files `*_tests.rs` run the shell functions in every shell that a host may have.
 
 mod connected_hosts;
 mod direct_network;
-#[cfg(test)]
-mod file_steps_tests;
 mod host_error;
 mod in_memory_host;
 mod interactive_script;
-#[cfg(test)]
-mod keys_tests;
-#[cfg(test)]
-mod ledger_tests;
 mod local_machine;
 pub mod lock;
-#[cfg(test)]
-mod lock_race_tests;
 mod lock_request;
-#[cfg(test)]
-mod lock_requests_tests;
 mod log_tail;
-#[cfg(test)]
-mod package_steps_tests;
 mod package_upload;
 mod peer_keys;
 mod persistent_connections;
 mod port_tunnel;
 mod remote_host;
-#[cfg(test)]
-mod removal_steps_tests;
 mod running_command;
 mod script_log;
 mod shell_host;
 mod ssh_connection;
 mod step_result;
 pub mod step_script;
-#[cfg(test)]
-mod steps_tests;
 mod sudo;
 #[cfg(test)]
-mod sync_tests;
+mod tests;
 mod user_shell;
 
 pub use connected_hosts::ConnectedHosts;

@@ -129,7 +129,7 @@ fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{gzip, tar};
+    use crate::tests::support::{gzip, tar};
     use super::*;
     use std::fs;
 

@@ -45,8 +45,6 @@ mod remote_file;
 mod request;
 mod retry;
 #[cfg(test)]
-mod testing;
-#[cfg(test)]
 mod tests;
 mod user_folder;
 mod user_package;

@@ -137,7 +137,7 @@ pub(crate) fn matches_pattern(pattern: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::request;
+    use crate::tests::support::request;
     use super::*;
 
     fn choose(package_request: &PackageRequest, files: &[&str]) -> Result<Option<String>, String> {

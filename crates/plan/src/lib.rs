@@ -32,14 +32,10 @@
 
 pub mod check;
 pub mod desired;
-#[cfg(test)]
-mod folder_order_tests;
 pub mod host_releases;
 pub mod hosts;
 pub mod input;
 pub mod operations;
-#[cfg(test)]
-mod output_tests;
 pub mod packages;
 mod parallel;
 pub mod placement;
@@ -47,9 +43,9 @@ pub mod planner;
 pub mod planning_context;
 pub mod records;
 pub mod render;
-#[cfg(test)]
-mod setup_tests;
 mod stage_planner;
+#[cfg(test)]
+mod tests;
 pub mod transitions;
 pub mod view;
 

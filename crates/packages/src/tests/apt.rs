@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use base64::Engine as _;
 
 use super::super::apt::AptSystem;
-use super::super::testing::{Bench, gzip, tar};
+use super::support::{Bench, gzip, tar};
 use super::super::*;
 
 fn answer(release: &str, names: &[&str]) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Bundles: what goes in comes out, once, and nothing that was changed on the way.
 
 use super::super::bundle::write_bundle;
-use super::super::testing::{Bench, gzip, request, tar};
+use super::support::{Bench, gzip, request, tar};
 use super::super::*;
 
 /// A request and the file that it was answered with.
@@ -15,7 +15,7 @@ fn packed(
     let mut wanted = request(name, "3.9.1");
     wanted.arch = arch;
     let artifact = PackageArchive {
-        sha256: super::super::testing::sums(bytes).sha256,
+        sha256: super::support::sums(bytes).sha256,
         format: ArchiveFormat::TarGz,
         strip: 1,
         size: bytes.len() as u64,

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use super::super::testing::{Bench, Page, Server, archive, release, request, sums};
+use super::support::{Bench, Page, Server, archive, release, request, sums};
 use super::super::{ArchiveFormat, PackageProgress, PackageSource, cache_files};
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use super::super::jar_lock_file::JarLockFile;
-use super::super::testing::{Bench, request, sums};
+use super::support::{Bench, request, sums};
 use super::super::*;
 
 /// A client that behaves like mvn as far as it is used, and copies `jar` for each jar.

@@ -7,3 +7,4 @@ mod download;
 mod made;
 mod places;
 mod source_choice;
+pub(crate) mod support;

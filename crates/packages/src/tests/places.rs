@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::super::testing::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
+use super::support::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 use super::super::*;
 
 #[tokio::test]

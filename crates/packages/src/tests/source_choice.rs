@@ -1,6 +1,6 @@
 //! Which of several sources gives the package, and packages made of several archives.
 
-use super::super::testing::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
+use super::support::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 use super::super::*;
 use super::made::{locked, mvn};
 

@@ -15,8 +15,6 @@ pub(crate) mod generated_values;
 pub mod host_replacement;
 pub(crate) mod kept_versions;
 pub mod migrations;
-#[cfg(test)]
-mod migrations_tests;
 pub mod packages_in_use;
 pub mod relocation;
 pub mod secret_settings;

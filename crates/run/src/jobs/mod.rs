@@ -6,8 +6,6 @@
 mod agent;
 mod protocol;
 mod rollout;
-#[cfg(test)]
-mod rollout_tests;
 
 pub(crate) use agent::HookAgent;
 pub(crate) use protocol::{AgentRequest, JobAgent};

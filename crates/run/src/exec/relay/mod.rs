@@ -9,8 +9,6 @@
 
 mod access;
 mod host_answer;
-#[cfg(test)]
-mod scripts_tests;
 mod speed_check;
 #[cfg(test)]
 mod tests;

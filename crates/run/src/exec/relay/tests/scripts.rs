@@ -8,7 +8,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use sdtd_testkit::{ScriptOutput, ShellTest};
 
-use super::host_answer::{RelayHostAnswer, RelayPublicKey, authorized_key_line};
+use crate::exec::relay::host_answer::{RelayHostAnswer, RelayPublicKey, authorized_key_line};
 
 const KEYS: &str = "ssh-rsa AAAA me\nssh-rsa BBBB me";
 const RUN_FOLDER: &str = "/run/sdtd-fan-out";
@@ -20,7 +20,7 @@ fn hold_script(test: &ShellTest) -> String {
         "state='{at}/state/c' incoming='{at}/in' cluster=c run=r1 lasts=600 sums='aa bb'\n"
     );
     let keys_file = format!("keys_file() {{ echo '{at}/authorized_keys'; }}\n");
-    let hold = include_str!("hold.sh").replace(RUN_FOLDER, &test.path_text("run"));
+    let hold = include_str!("../hold.sh").replace(RUN_FOLDER, &test.path_text("run"));
     [&variables, sdtd_host::PEER_KEYS, &keys_file, &hold].concat()
 }
 
@@ -147,7 +147,7 @@ fn pull(test: &ShellTest, peer: &str) -> ScriptOutput {
     let ssh = "cd \"${0%/*}\" || exit\nfor asked; do :; done\necho \"$asked\" >asked\n\
                from=${asked#* }; from=${from% *}";
     test.write_program("ssh", &format!("{ssh}\n{peer}"));
-    let pull = include_str!("pull.sh").replace(RUN_FOLDER, &test.path_text("run"));
+    let pull = include_str!("../pull.sh").replace(RUN_FOLDER, &test.path_text("run"));
     test.run(&format!(
         "incoming='{}' cluster=c run=r1 sum=aa size={size} known='before K' user=me port=22 address=h\n{pull}",
         test.path_text("in x")

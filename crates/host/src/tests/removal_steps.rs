@@ -7,7 +7,7 @@ use sdtd_facts::Ledger;
 use sdtd_plan_model::{FolderClaim, Step, ledger_removals};
 use sdtd_testkit::ShellTest;
 
-use crate::steps_tests::{run_steps, steps_text};
+use super::steps::{run_steps, steps_text};
 
 const CHANGED: &str = "@sdtd 1 changed";
 const OK: &str = "@sdtd 1 ok";

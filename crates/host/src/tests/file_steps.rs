@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use sdtd_plan_model::Step;
 use sdtd_testkit::ShellTest;
 
-use crate::steps_tests::{run_steps, steps_text};
+use super::steps::{run_steps, steps_text};
 
 const CHANGED: &str = "@sdtd 1 changed";
 const STALE: &str = "@sdtd 1 stale";

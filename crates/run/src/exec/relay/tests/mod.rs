@@ -1,5 +1,7 @@
 //! Tests of who is fed by whom, and of when a host gives up.
 
+mod scripts;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 /// Returns the names in the first column of the table.
 fn parts_in_order() -> Vec<&'static str> {
-    include_str!("lib.rs")
+    include_str!("../lib.rs")
         .lines()
         .filter(|line| line.starts_with("//! |"))
         .filter_map(|row| row.split('`').nth(1))
@@ -12,7 +12,7 @@ fn parts_in_order() -> Vec<&'static str> {
 }
 
 fn is_test(path: &Path) -> bool {
-    path.to_str().unwrap().ends_with("_tests.rs")
+    path.ends_with("tests")
 }
 
 fn list_folder(folder: &Path) -> Vec<PathBuf> {

@@ -15,11 +15,11 @@ use crate::step_script::{HostStatePaths, steps_script};
 /// The functions, in a folder in which the host's state is kept too.
 const STEPS: &str = concat!(
     "state=$PWD/state\n",
-    include_str!("../../facts/src/folders.sh"),
-    include_str!("as_service.sh"),
-    include_str!("sync.sh"),
-    include_str!("ledger.sh"),
-    include_str!("steps.sh"),
+    include_str!("../../../facts/src/folders.sh"),
+    include_str!("../as_service.sh"),
+    include_str!("../sync.sh"),
+    include_str!("../ledger.sh"),
+    include_str!("../steps.sh"),
     "trap commit EXIT\n"
 );
 const NAME: &str = "sdtd c";

@@ -12,7 +12,7 @@ const SIGTERM: i32 = 15;
 
 /// Writes a call of the script for a host that runs systemd.
 fn script(test: &ShellTest, id: &str, call: &str) -> String {
-    let text = include_str!("host.sh").replace("/run/systemd/system", &test.path_text("run"));
+    let text = include_str!("../host.sh").replace("/run/systemd/system", &test.path_text("run"));
     // Only programs of the test, not those of this machine.
     let text = text.replace("PATH=$PATH:/usr/sbin:/sbin\n", "");
     let at = test.folder().display();

@@ -3,7 +3,7 @@
 use sdtd_facts::{Ledger, PathClaim};
 use sdtd_testkit::ShellTest;
 
-use crate::steps_tests::{call, with_functions};
+use super::steps::{call, with_functions};
 
 /// Returns the ledger's lines with the test's folder left out.
 fn ledger_lines(test: &ShellTest) -> Vec<String> {

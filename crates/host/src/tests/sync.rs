@@ -6,7 +6,7 @@ use sdtd_facts::Ledger;
 use sdtd_plan_model::{FolderClaim, Step};
 use sdtd_testkit::ShellTest;
 
-use crate::steps_tests::steps_text;
+use super::steps::steps_text;
 
 /// Runs steps below `host/`, and returns their answers and the number of syncs. `disk-N/` is the
 /// tree at the Nth sync, and `disk-N.answers` has the answers that were given before it.

@@ -4,7 +4,7 @@ use std::fs;
 
 use sdtd_testkit::{ScriptOutput, ShellTest};
 
-use crate::steps_tests::{call, with_functions};
+use super::steps::{call, with_functions};
 
 /// How many files the package has: enough that two runs are at it at the same time.
 const FILES: usize = 600;
