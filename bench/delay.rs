@@ -1,4 +1,4 @@
-//! A `ProxyCommand` that makes a network slow: each way, bytes arrive so many milliseconds later than they were sent.
+//! A `ProxyCommand` that adds latency: it delays each direction by a number of milliseconds.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -30,12 +30,12 @@ fn relay(stream: &TcpStream, delay: Duration) -> io::Result<()> {
         to.shutdown(Shutdown::Write)
     });
     late(from, io::stdout(), delay)?;
-    // Nobody answers any more: what is still on its way there does not matter.
+    // The server has closed the connection, so bytes still in flight to it do not matter.
     drop(there);
     Ok(())
 }
 
-/// Passes bytes on, each so much later than it came.
+/// Forwards bytes, each after a fixed delay.
 fn late(
     mut from: impl Read,
     mut to: impl Write + Send + 'static,

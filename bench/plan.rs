@@ -1,4 +1,5 @@
-//! How long it takes to plan 50 and 200 hosts: an inventory's text in, a first plan of every step out, nothing asked.
+//! Measures planning for 50 and 200 hosts: from an inventory's text to the plan of a first deploy,
+//! without contacting any host.
 
 #![allow(clippy::print_stdout, reason = "it is a command")]
 
@@ -16,7 +17,7 @@ use sdtd_plan::plan_of_facts;
 
 /// The longest that the plan of 200 hosts may take.
 const LIMIT: Duration = Duration::from_millis(50);
-/// How often each is made.
+/// How often each measurement is repeated.
 const RUNS: usize = 15;
 
 type Failed = Box<dyn std::error::Error>;
@@ -51,7 +52,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
     times[times.len() / 2]
 }
 
-/// What reading the inventory takes, and planning.
+/// Measures the time to read the inventory, and the time to plan.
 fn measure(hosts: usize, catalog: &Catalog) -> Result<(Duration, Duration, usize), Failed> {
     let (text, env) = (inventory(hosts), BTreeMap::new());
     let (mut reads, mut plans, mut steps) = (Vec::new(), Vec::new(), 0);

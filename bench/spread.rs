@@ -1,9 +1,10 @@
-//! How long it takes to decide where replicas go, and how many are copied, beside Kafka's own `--generate`.
+//! Measures how long replica assignment takes and how many replicas it copies, compared with
+//! Kafka's own `--generate`.
 //!
-//! The other side is written anew here from what upstream's documentation and the comment above
-//! `assignReplicasToBrokers` say it does: for each topic a start by chance; first replicas go round the brokers
-//! from there; the others follow at a distance that grows each time the brokers were gone round once. It does not
-//! look at where replicas are.
+//! Kafka's algorithm is reimplemented here from its documentation and the comment above
+//! `assignReplicasToBrokers`. Each topic starts at a random broker, and first replicas are assigned
+//! round-robin from there. The other replicas follow at a shift that grows after each full round.
+//! The algorithm ignores the current assignment.
 
 #![allow(clippy::print_stdout, reason = "it is a command")]
 
@@ -18,10 +19,10 @@ use sdtd_kafka::assignment::{
 
 /// The longest that a decision for the large cluster may take.
 const LIMIT: Duration = Duration::from_secs(1);
-/// How many starts by chance the other side is averaged over.
+/// The number of random starts over which Kafka's algorithm is averaged.
 const STARTS: u64 = 100;
 
-/// Brokers 1 to `count`; those whose number is above `stay` leave; with racks, there are so many.
+/// Returns brokers 1 to `count`, in `racks` racks. Brokers with an id above `stay` are leaving.
 fn brokers(count: i32, stay: i32, racks: Option<i32>) -> Vec<AssignableBroker> {
     let broker = |id| AssignableBroker {
         id,
@@ -32,7 +33,7 @@ fn brokers(count: i32, stay: i32, racks: Option<i32>) -> Vec<AssignableBroker> {
     (1..=count).map(broker).collect()
 }
 
-/// What `assignReplicasToBrokers` gives for one topic.
+/// Returns the assignment of `assignReplicasToBrokers` for one topic.
 fn assigned(rng: &mut Rng, partitions: usize, copies: usize, brokers: usize) -> Vec<Vec<i32>> {
     let (start, shift) = (rng.usize(..brokers), rng.usize(..brokers));
     assigned_from(start, shift, partitions, copies, brokers)
@@ -59,9 +60,9 @@ fn assigned_from(
     all
 }
 
-/// A cluster as the service itself lays it out on its first brokers.
+/// Returns a cluster as Kafka itself assigns it to the initial brokers.
 ///
-/// With `racks`, copies are on neighbours: brokers are numbered so that these are in other racks.
+/// With `racks`, replicas are on brokers with adjacent ids, which are in different racks.
 fn laid_out(
     rng: &mut Rng,
     (topics, each): (usize, usize),
@@ -114,7 +115,8 @@ fn generated(
     moved as f64 / STARTS as f64
 }
 
-/// A cluster that grows; whether no more is copied than must be, and at most this part of what `--generate` copies.
+/// Adds brokers to a cluster. Returns whether only the necessary replicas are copied, and at most
+/// the fraction `most` of those that `--generate` copies.
 fn compare((old, new, copies): (i32, i32, usize), most: f64) -> bool {
     let (topics, each) = (20, 30);
     let (from, to) = (
@@ -150,7 +152,7 @@ fn planned(
     (outcome, began.elapsed())
 }
 
-/// A change of a large cluster; whether it was decided in time.
+/// Plans a change of a large cluster, and returns whether that met the time limit.
 fn timed(
     what: &str,
     brokers: &[AssignableBroker],

@@ -30,7 +30,7 @@ refuse_argument() { # CAUSE
 
 has() { command -v "$1" >/dev/null 2>&1; }
 
-# Prints the end of the archive's name.
+# Prints the platform suffix of the archive's name.
 detect_platform() {
   # A 32-bit Raspberry Pi OS often has a 64-bit kernel.
   case "$(uname -s) $(uname -m) $(getconf LONG_BIT 2>/dev/null || echo 64)" in
@@ -57,7 +57,7 @@ fetch() { # NAME
   esac || die "can't get $source/$1; --from names the place of the release's files"
 }
 
-compute_sum() { # FILE
+compute_checksum() { # FILE
   if has sha256sum; then sha256sum <"$1"; else shasum -a 256 <"$1"; fi | cut -d ' ' -f 1
 }
 
@@ -98,7 +98,7 @@ main() {
     die "$source has no archive for $platform"
   archive=${line##* }
   fetch "$archive"
-  [ "$(compute_sum "$work/$archive")" = "${line%% *}" ] ||
+  [ "$(compute_checksum "$work/$archive")" = "${line%% *}" ] ||
     die "$archive does not have the sum that SHA256SUMS names, so nothing was installed. Get both again"
   tar -C "$work" -xzf "$work/$archive"
   folder=$work/${archive%.tar.gz}
@@ -120,5 +120,5 @@ main() {
   has ssh || echo "sdtd needs ssh. On Debian: sudo apt-get install openssh-client"
 }
 
-# A download of this script that is cut off runs nothing.
+# This call comes last, so that a truncated download of this script runs nothing.
 main "$@"

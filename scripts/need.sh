@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# Installing what is missing: read by ./quickstart, ./test and the scripts here. Nothing here ever asks.
+# Functions that install missing tools, sourced by ./quickstart, ./test and scripts/*. None of them prompts.
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
 is_root() { [[ $(id -u) == 0 ]]; }
 
-# Each word of a list is TOOL:PACKAGE. Prints the packages whose tool is not there, each once.
+# Each word of a list is TOOL:PACKAGE. Prints the packages whose tool is missing, without duplicates.
 missing() { # TOOL:PACKAGE…
   local pair
   for pair; do
@@ -30,7 +30,7 @@ install_packages() { # PACKAGE…
     -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=300)
   local log
   log=$(mktemp)
-  # Lists that are there may do; new ones are fetched only where they do not.
+  # Try the existing package lists first, and run `apt-get update` only if that fails.
   if ! "${get[@]}" install --no-install-recommends "$@" >"$log" 2>&1 </dev/null; then
     if ! { "${get[@]}" update && "${get[@]}" install --no-install-recommends "$@"; } >"$log" 2>&1 </dev/null; then
       tail -n 20 "$log" >&2
@@ -63,7 +63,7 @@ has_jdk() { # MAJOR
   return 1
 }
 
-# What building needs, but for librdkafka.
+# Installs the build tools, except those for librdkafka.
 need_build_tools() {
   if ! has cargo && [[ -x $HOME/.cargo/bin/cargo ]]; then
     PATH=$HOME/.cargo/bin:$PATH
@@ -79,6 +79,6 @@ need_build_tools() {
 
 need_librdkafka_build_tools() {
   need_programs c++:g++ make:make pkg-config:pkg-config
-  # For its TLS.
+  # For librdkafka's TLS support.
   pkg-config --exists openssl || install_packages libssl-dev || die "apt-get could not install: libssl-dev"
 }

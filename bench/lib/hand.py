@@ -11,7 +11,7 @@ FOLDERS = "/var/log/kafka /var/lib/kafka/tmp /var/lib/kafka/broker /var/log/zook
 
 
 def packages(plan):
-    """What is brought to hosts, by name: the file here, and the step that says how it is unpacked."""
+    """Returns the packages to upload, by name: the local file, and the plan's step that unpacks it."""
     found, files = {}, plan["files"]
     for wave in plan["plan"]["waves"]:
         for batch in wave["batches"]:
@@ -27,7 +27,7 @@ class ByHand:
         self.config = {}
 
     def take_config(self):
-        """Keeps the small files that a deploy wrote: they are not what is measured."""
+        """Saves the configuration files that a deploy wrote, since generating them is not measured."""
         for host in HOSTS:
             there = f"sudo sh -c 'tar -C / -czf - $(ls -d {CONFIG} 2>/dev/null)'"
             done = subprocess.run(["ssh", "-F", LAB / "ssh_config", host, there],
@@ -53,7 +53,7 @@ class ByHand:
             file.seek(0)
             users = "for u in kafka zookeeper; do useradd -r -U -d /nonexistent -s /usr/sbin/nologin $u; done"
             stores = " ".join(what["store"] for _, what in self.packages.values())
-            # The servers want to be told that there are no data yet, as a deploy tells them.
+            # New ZooKeeper servers need the marker `initialize`, which a deploy writes too.
             text = (f"{users}; mkdir -p {stores} {FOLDERS}; tar -xzf - -C /; touch /var/lib/zookeeper/server/initialize; "
                     "chown -R kafka: /var/log/kafka /var/lib/kafka; chown -R zookeeper: /var/log/zookeeper /var/lib/zookeeper")
             ssh(host, f"sudo sh -c '{text}'", *keep, stdin=file)
@@ -75,14 +75,14 @@ class ByHand:
 
 
 def restart_one_by_one():
-    """What five brokers' restarts take by themselves: each stopped, started, and its port open again."""
+    """The baseline of a rolling restart: restarts each of five brokers, and waits until its port is open."""
     for host in HOSTS:
         ssh(host, "sudo systemctl restart kafka-broker")
         wait_for(address(host), 9092)
 
 
 def wait_for_class_archives():
-    """Each Java makes its archive a minute after its first start. Nothing is measured meanwhile, as most changes come later."""
+    """Each JVM builds its CDS archive a minute after its first start. Nothing is measured meanwhile, as most changes come later."""
     busy = "grep -qs 'start-jav[a]' /proc/[0-9]*/cmdline"
     everywhere(HOSTS, lambda host: ssh(host, f"while {busy}; do sleep 2; done"))
 

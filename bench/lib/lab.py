@@ -42,7 +42,7 @@ def fresh(nodes=5):
 
 
 def alone():
-    """One user of the lab at a time, as in its tests: held as long as what this gives."""
+    """Takes the lab's lock, as the lab's tests do. The lock is held as long as the returned file is open."""
     file = open("/tmp/sdtd-lab-user.lock", "w")
     fcntl.flock(file, fcntl.LOCK_EX)
     return file
@@ -90,7 +90,7 @@ def create_offsets_topic():
 
 
 def plain_ssh(hosts=HOSTS, config=None, forks=32):
-    """New connections at once, up to `forks`, and nothing done over them."""
+    """The baseline: opens a new connection to each host, up to `forks` concurrently, and does no work."""
     words = ["ssh", "-F", str(config or LAB / "ssh_config"), "-o", "ControlPath=none"]
     one = lambda host: subprocess.call([*words, host, "true"], stdin=subprocess.DEVNULL)
     with ThreadPoolExecutor(forks) as pool:

@@ -1,4 +1,4 @@
-"""What a command takes: time, its own memory and processor time, and that of all it started."""
+"""Measures a command: wall time, its own memory and CPU time, and the CPU time of all its descendants."""
 
 import os
 import signal
@@ -12,7 +12,7 @@ TICK = os.sysconf("SC_CLK_TCK")
 
 
 def mount_of_groups():
-    """Where a control group with an account of processor time can be made (version 2, or 1)."""
+    """Returns the cgroup mount (v2 or v1) that has CPU accounting."""
     v2 = v1 = None
     for line in Path("/proc/self/mounts").read_text().splitlines():
         _, at, kind, options, *_ = line.split()
@@ -24,7 +24,7 @@ def mount_of_groups():
 
 
 class Group:
-    """A control group of what one command starts, masters of ssh in the background too."""
+    """A cgroup for all processes that one command starts, including ssh's background control masters."""
 
     def __init__(self):
         self.path = mount_of_groups() / f"sdtd-bench-{os.getpid()}"
@@ -41,7 +41,7 @@ class Group:
         return int(fields["usage_usec"]) / 1e6
 
     def masters(self):
-        """Memory of all ssh in it that is theirs alone, in MiB."""
+        """Returns the private memory of all ssh processes in the cgroup, in MiB."""
         kib = 0
         for pid in (self.path / "cgroup.procs").read_text().split():
             try:
@@ -53,7 +53,7 @@ class Group:
         return kib / 1024
 
     def end_rest(self):
-        """Ends what the command left running: kept connections. The next one makes its own."""
+        """Kills the persistent connections that the command left running, so that the next command opens its own."""
         while pids := (self.path / "cgroup.procs").read_text().split():
             for pid in pids:
                 try:
@@ -64,7 +64,7 @@ class Group:
 
 
 class Seen:
-    """One run: `seconds`, `mib` (the most it had), `masters` (the most that its ssh had), `own` and `all` seconds of
+    """One run: `seconds`, `mib` (peak memory), `masters` (peak memory of its ssh processes), `own` and `all` seconds of
     processor time, `text`."""
 
     def __init__(self, group, words, env=None, cwd=None, keep=False):
@@ -74,7 +74,7 @@ class Seen:
         self.kib, self.own, self.masters, self.over = 0, 0.0, 0.0, False
         watch = threading.Thread(target=self.watch, args=(child.pid, group))
         watch.start()
-        # Not until its end: what it leaves in the background may hold it open.
+        # Do not wait for EOF on the output: background processes of the command may hold it open.
         text, reader = [], None
         reader = threading.Thread(target=lambda: text.extend(child.stdout), daemon=True)
         reader.start()
@@ -92,7 +92,7 @@ class Seen:
             sys.exit(f"bench: {' '.join(map(str, words))} ended with {code}:\n{self.text[-4000:]}")
 
     def watch(self, pid, group):
-        """The kernel's own figures of a process, read until it ends: they only grow. Seldom once it takes long: to look
+        """Polls the kernel's counters of a process until it exits; they only grow. Long runs are polled less often: polling
         costs the machine something too."""
         began = looked = time.monotonic()
         while not self.over:

@@ -1,8 +1,8 @@
-"""What a few sizes say of a larger one: each figure as a fixed part and a part for every host."""
+"""Extrapolates from a few cluster sizes to a larger one: each figure is a fixed cost plus a cost per host."""
 
 
 class Line:
-    """The straight line through points that has the least squares of errors."""
+    """A least-squares line through points."""
 
     def __init__(self, points):
         self.points = points
@@ -12,7 +12,7 @@ class Line:
         return self.fixed + self.each * n
 
     def off(self):
-        """How far the largest size seen is from what the others say of it, as a part of it; none: too few others."""
+        """The relative error of predicting the largest measured size from the others; None if there are too few sizes."""
         *others, (n, seen) = self.points
         if len(others) < 2:
             return None

@@ -1,4 +1,4 @@
-"""Those that are used for the same, each with a deploy of its own in bench/peers, in an environment made from
+"""The deployment tools that sdtd is compared with, each with a deploy of its own in bench/peers, in an environment made from
 bench/peers/requirements.txt."""
 
 import json
@@ -11,7 +11,7 @@ from .lab import HOSTS, KEEPERS, LAB, ROOT, address, run
 from .meter import Seen
 
 PEERS = ROOT / "bench/peers"
-# A file of each package, by which it is known that it is unpacked.
+# For each package, a file whose existence shows that the package is unpacked.
 CREATES = {"java": "bin/java", "zookeeper": "lib/zookeeper-{}.jar", "kafka": "libs/kafka_2.13-{}.jar"}
 
 
@@ -29,7 +29,7 @@ def environment():
 
 
 class Peer:
-    """Runs one of them. `requests` is the setting that is changed; `restarts` says that something ran before."""
+    """Runs one of these tools. `requests` is the setting that is changed; `restarts` says that something ran before."""
 
     def __init__(self, at, home, plan, group):
         self.at, self.home, self.group, self.hosts = at, home, group, HOSTS

@@ -20,7 +20,7 @@ def build():
 
 
 def events_of(text):
-    """The events of a run, by what it printed."""
+    """Parses the events of a run from its output."""
     return [json.loads(line) for line in text.splitlines() if line.startswith("{")]
 
 
@@ -33,7 +33,7 @@ def phases(text):
 
 
 class Sdtd:
-    """In a home of its own; packages are made once and kept, unless they are of no use to others."""
+    """Runs sdtd in a home directory of its own. Packages are built once and cached, unless no other run can use them."""
 
     def __init__(self, binary, home, group, keeps=True):
         self.binary, self.home, self.group = binary, home, group
@@ -62,7 +62,7 @@ class Sdtd:
         return seen
 
     def plan(self):
-        """The plan of a first deploy, for those who do the same by other means."""
+        """The plan of a first deploy, from which the other tools take their packages."""
         saved = self.home / "plan.json"
         self("plan", self.inventory, "--out", saved)
         return json.loads(saved.read_text())

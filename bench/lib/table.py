@@ -22,18 +22,18 @@ class Table:
         self.add(what, shown or f"{value:.2f}", f"at most {limit:g}", value <= limit)
 
     def times(self, what, ours, theirs, least=0):
-        """How many times as long the other takes; with both medians."""
+        """Adds the speedup over another tool, with both medians."""
         ratio = median(theirs) / median(ours)
         self.add(what, f"**{ratio:.1f}x**: {spread(ours)}, {spread(theirs)}", f"at least {least:g}x" if least else "", ratio >= least)
 
     def ratio(self, what, ours, theirs, most=math.inf):
-        """How long it takes beside something that can't be beaten."""
+        """Adds the ratio of sdtd's time to a lower bound."""
         ratio = median(ours) / median(theirs)
         goal = "" if math.isinf(most) else f"at most {most:g}"
         self.add(what, f"**{ratio:.2f}**: {spread(ours)}, {spread(theirs)}", goal, ratio <= most)
 
     def part(self, what, ours, theirs, most):
-        """A part of what another takes, as one in so many."""
+        """Adds sdtd's figure as a fraction 1/N of another tool's."""
         self.add(what, f"**1/{theirs / ours:.1f}**", f"at most 1/{1 / most:g}", ours <= theirs * most)
 
     def add(self, what, seen, goal, good):
@@ -48,7 +48,7 @@ class Table:
         return "\n".join(["| what | seen: median (least to most) | goal | |", "|---|---|---|---|", *self.rows])
 
     def chart(self):
-        """Bars on a scale of tens: what is compared differs by two orders of magnitude."""
+        """Draws bars on a logarithmic scale, since the figures differ by two orders of magnitude."""
         height, lines, group = 40, [], None
         least = min(seconds for *_, seconds in self.bars) / 2
         most = max(seconds for *_, seconds in self.bars)

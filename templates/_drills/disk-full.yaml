@@ -1,4 +1,4 @@
-# Only where the data have a disk of their own: elsewhere it is passed over.
+# This drill is skipped unless the broker's data are on a dedicated disk.
 title: The disk of a partition leader is full for 60 s
 french-title: Le disque d'un leader de partition est plein pendant 60 s
 target: { roles: [kafka.broker, kafka.node], which: leads }

@@ -1,4 +1,4 @@
-# A pause: until a session is over (18 s), and 10 s more.
+# `pause` allows for the session timeout (18 s) plus 10 s.
 title: A partition leader is killed
 french-title: Un leader de partition est tué
 target: { roles: [kafka.broker, kafka.node], which: leads }

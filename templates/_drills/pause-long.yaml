@@ -1,4 +1,4 @@
-# Longer than a session and than the time of a copy: others lead, and the one that comes back believes that it does.
+# Longer than the session timeout and the maximum replica lag: leadership moves, and the broker resumes as a stale leader.
 title: A partition leader is paused for 60 s
 french-title: Un leader de partition est suspendu pendant 60 s
 target: { roles: [kafka.broker, kafka.node], which: leads }

@@ -1,13 +1,13 @@
 title: Apache Airflow
 description: runs workflows of Python tasks on a schedule
-# Tasks report to the API servers through the load balancer, so that each of those may stop.
+# Tasks report to the API servers through the load balancer, so that any one API server may stop.
 needs: [python, postgresql, haproxy]
 versions: { "3.3.2": {} }
 package:
   link: /opt/airflow
   sources: [{ wheels: { lock: "packages/{{ version }}.lock", into: lib } }]
 config:
-  # As `section.key`.
+  # Keys are written as `section.key`.
   known_keys: config.txt
   reserved:
     api.port: { because: "use `ports:` in the inventory", instead: "ports: { http: {{ value | int }} }" }
@@ -82,8 +82,8 @@ roles:
       # The first start compiles the libraries and creates the tables.
       ready_within: 900
     ready:
-      # At the first request of a task, the server builds the routes of that API and answers nobody
-      # meanwhile: for minutes on a busy board. So that request is ours.
+      # The server builds the routes of the execution API at the first request to it, and blocks all other requests
+      # meanwhile: for minutes on a busy board. So this probe sends that first request, before any task does.
       - { http: { port: http, path: /execution/health, pattern: healthy } }
       - &answers { http: { port: http, path: /api/v2/monitor/health, pattern: '"metadatabase":\{"status":"healthy"', otherwise: Airflow does not reach its database } }
     restart: { before: [{ others: *answers }], unhealthy_first: { healthy: &api_ready [*answers] } }
@@ -96,7 +96,7 @@ roles:
     count: { key: { name: schedulers, default: 2 } }
     ports: { health: 8974, logs: 8793 }
     tls: {}
-    # With two small tasks.
+    # The overhead includes two small tasks.
     memory: { overhead: 400 }
     files:
       - *settings
@@ -108,10 +108,10 @@ roles:
       command: *run
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", scheduler, copy-dags]
       always_restart: true
-      # It waits for its tasks. After a minute without its heartbeat, another scheduler starts them again anyway.
+      # A stopping scheduler waits for its tasks. After a minute without its heartbeat, another scheduler restarts them anyway.
       stops_own_children: true
       stop_within: 60
-      # The process of a task forbids tracing, which would hide it from the worker that has started it.
+      # A task's process forbids ptrace, so ProtectProc would hide it from the worker that started it.
       sees_all_processes: true
       ready_within: 900
     ready: &scheduler_ready [&beats { http: { port: health, path: /health } }]
@@ -119,16 +119,16 @@ roles:
     hidden_log_lines: ['"GET /health HTTP']
     status: { health: *scheduler_ready }
     verify: *scheduler_ready
-  # It parses the scheduler's copy of the DAGs.
+  # The DAG processor parses the scheduler's copy of the DAGs.
   processor:
     count: { same_hosts_as: scheduler }
     tls: {}
     memory: { overhead: 160 }
     files: [*settings, *control, *host, *hostname]
     run: { command: *run, always_restart: true, ready_within: 900 }
-    # It has no port, and the API servers tell only whether any processor works.
+    # The processor has no port, and the API servers report only whether any processor works.
     ready: &processor_ready [{ exec: { hook: hooks/heartbeat.sh, within: 60 } }]
-    # It logs this every 15 seconds.
+    # The processor logs these lines every 15 seconds.
     hidden_log_lines: ['\] (Refreshing bundle|Not time to refresh bundle|Searching for files in|Found \d+ files for bundle) ']
     status: { health: *processor_ready }
     verify: *processor_ready

@@ -109,7 +109,7 @@ shell:
 profile:
   env: { CASSANDRA_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]
-# What upstream's cassandra and cassandra-env.sh read.
+# The variables that upstream's cassandra and cassandra-env.sh read.
 ignored_env:
   MAX_HEAP_SIZE: "write `heap: 512M`"
   JMX_PORT: "write `ports: { jmx: 7199 }`"
@@ -170,7 +170,7 @@ roles:
       - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/src/Refusal.java", on_change: nothing }
       - { template: files/earlier-members.j2, path: "{{ paths.config }}/earlier-members", on_change: nothing }
     init:
-      # Of several new servers the last one waits until the others have their data.
+      # New servers bootstrap one at a time, so the timeout of the last one must cover all the others.
       - { name: join, hook: hooks/join.sh, within: 7200 }
       - { name: keyspaces, hook: hooks/keyspaces.sh, after_start: true, again_after: files/keyspaces.json.j2, within: 14400 }
     run:
@@ -194,7 +194,7 @@ roles:
         - "-Dcassandra.storagedir={{ instance.data[0] }}"
         - "-Dcassandra.logdir={{ paths.logs }}"
         - "-Dlogback.configurationFile={{ paths.config }}/logback.xml"
-        # For nodetool, on this host alone: anyone who reaches this port controls the server.
+        # JMX is for nodetool, and is bound to this host only: anyone who reaches this port controls the server.
         - "-Dcom.sun.management.jmxremote.port={{ instance.ports.jmx }}"
         - "-Dcom.sun.management.jmxremote.rmi.port={{ instance.ports.jmx }}"
         - "-Dcom.sun.management.jmxremote.host={{ host.local_address }}"
@@ -207,14 +207,14 @@ roles:
       env: { MALLOC_ARENA_MAX: "2" }
       open_files: 100000
       stop_within: 120
-      # A new server copies its share of the data before it accepts clients.
+      # A new server streams its token ranges before it accepts clients.
       ready_within: 1800
       after_units: [time-sync.target]
-    # The keyspaces of Cassandra itself have three replicas, too.
+    # The system keyspaces have three replicas, too.
     scale: { option: cassandras, min_members: { key: default_keyspace_rf, default: 3 } }
     ready: [{ tcp: cql }, *in-ring]
     restart:
-      # What counts is whom the others see: they serve the clients meanwhile.
+      # Check the ring as the other servers see it, since they serve the clients during the restart.
       before: [{ others: { exec: { hook: hooks/all-up.sh, within: 60 } } }]
       unhealthy_first: { healthy: [*in-ring], before: [{ others: *in-ring }] }
       drain: { before_stop: hooks/drain.sh, after_start: hooks/stay.sh, before_removal: hooks/leave.sh, within: 7200 }

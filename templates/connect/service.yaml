@@ -30,7 +30,7 @@ settings:
   kafka_password: { type: secret, help: the password of its login }
 login: { password: kafka_password, groups: [connect, connect-*], transactions: [connect-*], inspect: true }
 own_topics:
-  # Small segments, since the one that is written to is never compacted, and a worker reads it when it starts.
+  # Small segments, since the active segment is never compacted, and a worker reads all of it when it starts.
   connect-configs: { partitions: 1, config: &compact { cleanup.policy: compact, segment.bytes: "4194304" } }
   connect-offsets: { partitions: 1, config: *compact }
   connect-status: { partitions: 1, config: *compact }
@@ -41,7 +41,7 @@ connectors:
   writes: [topic, kafka.topic, topic.prefix*, errors.deadletterqueue.topic.name]
   defaults:
     sdtd.managed: "true"
-    # Brokers create no topics by themselves. With these, Connect creates those of a source, as the brokers' defaults say.
+    # The brokers do not auto-create topics. With these keys, Connect creates a source's topics, with the brokers' defaults.
     topic.creation.default.partitions: "-1"
     topic.creation.default.replication.factor: "-1"
     errors.deadletterqueue.topic.replication.factor: "-1"
@@ -52,7 +52,7 @@ connectors:
       defaults:
         key.converter: org.apache.kafka.connect.storage.StringConverter
         value.converter: org.apache.kafka.connect.storage.StringConverter
-        # A message that Kafka refuses is reported, and does not end the task.
+        # A message that Kafka rejects is logged, and does not fail the task.
         errors.tolerance: all
         errors.log.enable: "true"
         # One message in each batch. A batch that is too large for its topic is split and sent again for ever (KAFKA-8350).
@@ -101,7 +101,7 @@ roles:
       - { template: programs/PostgresSink.java, path: "{{ paths.config }}/src/PostgresSink.java" }
       - { template: programs/PartitionProgress.java, path: "{{ paths.config }}/src/PartitionProgress.java" }
       - { template: programs/ConnectorAgent.java, path: "{{ paths.config }}/src/ConnectorAgent.java", on_change: nothing }
-      # By these, Java's ServiceLoader finds the classes.
+      # Java's ServiceLoader finds the plugin classes through these files.
       - { template: files/providers/config, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.common.config.provider.ConfigProvider" }
       - { template: files/providers/rest.j2, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.connect.rest.ConnectRestExtension" }
       - { template: files/providers/sink, path: "{{ paths.config }}/resources/META-INF/services/org.apache.kafka.connect.sink.SinkConnector" }
@@ -120,7 +120,7 @@ roles:
       env: { MALLOC_ARENA_MAX: "2" }
       stop_within: 60
       ready_within: 300
-    # It answers once it has joined the other workers, and as long as it reaches Kafka (KIP-1017).
+    # `/health` succeeds once the worker has joined the group, and as long as it reaches Kafka (KIP-1017).
     ready: &healthy [&joined { http: { port: rest, path: /health } }]
     restart: { before: [{ others: *joined }], unhealthy_first: { healthy: *healthy }, within: 300 }
     scale: { option: connect-workers }

@@ -1,6 +1,6 @@
 title: Cassandra's shell
 user: root
-# Cassandra's jars lack it. `cassandra` adds it, unless it has `cqlsh: false`.
+# cqlsh is not among Cassandra's jars. The service `cassandra` adds this package, unless `cqlsh: false` is set.
 versions: { "6.2.2": {} }
 package:
   link: /opt/sdtd-cqlsh

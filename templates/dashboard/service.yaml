@@ -6,7 +6,7 @@ user: sdtd-dashboard
 folder_name: sdtd-dashboard
 package:
   link: /opt/sdtd-dashboard
-  # As `scripts/release` names them.
+  # The names that `scripts/release` gives its archives.
   file_names: ["sdtd-{{ version }}-{{ arch.name }}.tar.gz"]
   sources: [own_program]
 settings:
@@ -20,12 +20,12 @@ security:
   exposure: { http: "" }
 roles:
   server:
-    # Each samples the host on which it runs.
+    # Each instance samples the host on which it runs.
     count: everywhere
     monitor: { reads_messages_when: { messages: true } }
     ports: { http: 7381 }
     addresses: { web: { port: http, page: true } }
-    # Each has charts of its own, which begin when it starts.
+    # Sticky, since each instance has its own chart history, which begins when it starts.
     endpoints: { web: { port: http, balancer_port: 7380, balance: sticky, check: &ready { http: { port: http, path: /ready } } } }
     tls:
       reloads: true

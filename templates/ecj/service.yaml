@@ -1,5 +1,5 @@
 title: Eclipse's Java compiler
-# Hosts compile the Java in the services' folders `programs` with it, since a Java runtime has no compiler.
+# Hosts use this compiler for the Java sources in each service's `programs/`, since a Java runtime has no compiler.
 user: root
 versions: { "3.33.0": {} }
 package:

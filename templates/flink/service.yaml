@@ -18,7 +18,7 @@ package:
   sources:
     - maven: { lock: "packages/{{ version }}.lock", into: lib }
     - archives:
-        # It is published in Maven repositories only.
+        # The Kafka connector is published in Maven repositories only.
         lacks: { kafka: the connector for Kafka }
         parts:
           - url: "https://archive.apache.org/dist/flink/flink-{{ version }}/flink-{{ version }}-bin-scala_2.12.tgz"
@@ -73,11 +73,11 @@ refuses:
 jobs:
   agent: hooks/agent.sh
   files: { sql: {}, jar: {} }
-  # With ZooKeeper, Flink keeps each job with all its settings in the storage.
+  # With ZooKeeper, Flink persists each job with all its settings in the storage, which would include the secrets.
   secrets_need: { storage: local }
   libraries: { postgresql: { lock: libraries/postgresql.lock, plugins: [jdbc] } }
   plugins:
-    # Not after the `--` of a comment.
+    # Matches `'connector' = '…'`, except after the `--` of an SQL comment.
     pattern: (?m)^(?:[^-\n]|-[^-\n])*?'connector'\s*=\s*'([^']+)'
     installed: [kafka, upsert-kafka, filesystem, datagen, print, blackhole]
   capacity:
@@ -97,7 +97,7 @@ profile:
   path: ["{{ paths.link }}/bin"]
 external_state:
   - { in: zookeeper, paths: ["/flink/{{ cluster.name }}/leader"] }
-  # The other nodes lead to the last checkpoint of each job.
+  # The other znodes point to the last checkpoint of each job.
   - { in: zookeeper, paths: ["/flink/{{ cluster.name }}"], is_data: true }
   - { in: hdfs, paths: [/flink], is_data: true, when: { storage: hdfs } }
   - { paths: ["{{ paths.data }}/storage"], is_data: true, when: { storage: local } }
@@ -181,7 +181,7 @@ roles:
       env: { MALLOC_ARENA_MAX: "2", HADOOP_CONF_DIR: "{{ paths.config }}/{{ instance.role }}", JOB_TOOLS: "{{ paths.config }}/tools" }
       stop_within: 60
       ready_within: 300
-    # A JobManager answers once it is connected to the leader.
+    # A JobManager responds once it is connected to the leader.
     ready:
       - { tcp: rest }
       - &version { http: { port: rest, path: /config, pattern: '"flink-version":"([\d.]+)"' } }

@@ -3,7 +3,7 @@ description: charts and alerts in a browser
 needs:
   - { service: postgresql, when: { storage: postgresql } }
   - { service: haproxy, when: { shared: true, storage: postgresql }, or_if_present: true }
-# Grafana takes only one address for a database, so it reaches several servers through the load balancer.
+# Grafana accepts only one address for a database, so it reaches several servers through the load balancer.
 uses: [postgresql.host, postgresql.port]
 # Upstream's Debian package has folders and a user `grafana`.
 user: sdtd-grafana
@@ -22,7 +22,7 @@ package:
         url: "https://dl.grafana.com/oss/release/grafana-{{ release.release }}.linux-{{ 'armv7' if arch.debian == 'armhf' else arch.debian }}.tar.gz"
         sums: "https://dl.grafana.com/oss/release/grafana-{{ release.release }}.linux-{{ 'armv7' if arch.debian == 'armhf' else arch.debian }}.tar.gz.sha256"
 config:
-  # Of grafana.ini, with the section before the last dot: `auth.anonymous.enabled: true`.
+  # The keys of grafana.ini, with the section before the last dot: `auth.anonymous.enabled: true`.
   known_keys: config.txt
   reserved:
     server.http_port: { because: "use `ports:` in the inventory", instead: "ports: { http: {{ value | int }} }" }
@@ -59,7 +59,7 @@ settings:
     type: boolean
     help: whether PostgreSQL's database for applications is a data source, which Grafana may read but not change
     default: true
-  # Grafana reads it only while its database is empty.
+  # Grafana reads this password only while its database is empty.
   password: { type: secret, help: "the first password of the user `admin`; can't change", fixed: true }
   secret_key: { type: secret, help: "the key with which Grafana encrypts the passwords in its database; can't change", fixed: true }
   database_password: { type: secret, help: "the password of the user `grafana` in PostgreSQL; can't change", fixed: true, when: { storage: postgresql } }
@@ -86,11 +86,11 @@ roles:
       {%- else -%}
       More `servers` can be added at any time
       {%- endif %}
-    # At `alerting`, by TCP and UDP, the servers agree on which of them sends an alert. Upstream's 9094 is a port of Kafka.
+    # At `alerting`, the servers gossip over TCP and UDP to agree on which of them sends an alert. Upstream's 9094 is Kafka's.
     ports: { http: 3000, alerting: 3094 }
     addresses: { web: { port: http, page: true } }
     endpoints:
-      # Logins are in the database, so any server will do. `/api/health` would fail on all of them while PostgreSQL fails over.
+      # Sessions are in the database, so any server will do. `/api/health` would fail on all of them while PostgreSQL fails over.
       web: { port: http, balancer_port: 19300, check: &answers { http: { port: http, path: /healthz } }, idle_timeout: 3600 }
     tls: {}
     memory: { overhead: 200 }

@@ -1,14 +1,14 @@
 title: HAProxy
 description: a load balancer, so that clients can connect to any host
 versions: { distribution: {} }
-# Its package has /etc/haproxy and /var/lib/haproxy, and whoever installed it before may use them.
+# The distribution's package owns /etc/haproxy and /var/lib/haproxy, which an earlier installation may be using.
 folder_name: sdtd-haproxy
 package:
   link: /opt/haproxy
   sources:
     - distribution: { packages: [haproxy], home: /usr/share/doc/haproxy, units: [haproxy.service] }
 config:
-  # Of its section `defaults`, with dots for spaces: `timeout.server: 10m`.
+  # The keys of HAProxy's `defaults` section, with dots for spaces: `timeout.server: 10m`.
   known_keys: config.txt
   reserved:
     mode: it follows from the load-balanced endpoints
@@ -30,7 +30,7 @@ settings:
   open_stats: { type: boolean, help: "whether other hosts can open its statistics page, which has no password", default: false }
   check_ms: { type: integer, help: "milliseconds between two health checks of an instance, and the time that it has to answer", default: 800 }
 references:
-  # The load balancer on the app's own host, which fails only with the app; else the floating address; else the first one.
+  # The load balancer on the app's own host, which fails only with the app; else the floating address; else the first load balancer.
   address: >-
     {{ host.local_address if host.name in services.haproxy.proxy | map(attribute='host_name') | list
     else services.keepalived.settings.address | split('/') | first if 'keepalived' in services

@@ -2,7 +2,7 @@ title: Thrift and REST for HBase
 description: HBase for Python (happybase) and for curl
 needs: [java, zookeeper, { service: hbase, package: true }]
 versions:
-  # The newest release of the two servers that can be had as jars. They run with the other jars of HBase itself.
+  # The newest release of the two servers that is available as jars. They run with the other jars of HBase itself.
   "2.6.1": { requires: { hbase: "2.6" } }
 package:
   link: /opt/hbase-gateway
@@ -37,7 +37,7 @@ roles:
         - "-Djava.net.preferIPv4Stack=true"
         - "-Djava.io.tmpdir={{ paths.tmp }}"
         - "-Dhadoop.home.dir={{ paths.home }}"
-        # Java 17 opens none of this by itself.
+        # Java 17 denies access to these JDK internals by default.
         - "--add-opens=java.base/java.lang=ALL-UNNAMED"
         - "--add-opens=java.base/java.nio=ALL-UNNAMED"
         - "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED"

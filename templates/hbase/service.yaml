@@ -2,7 +2,7 @@ title: Apache HBase
 description: a database for very large tables, on top of HDFS
 needs: [java, ecj, zookeeper, { service: hdfs, when: { storage: hdfs } }]
 versions:
-  # An ordinary roll: masters and region servers of both lines work together.
+  # An ordinary rolling upgrade: masters and region servers of both release lines are compatible.
   # `webapps`: whether the jars have the folders of the web pages, without which no server starts.
   "2.6.4": { upgrade_from: ["2.5"], values: { webapps: "" } }
   "2.5.13": { no_upgrade_from: &older { "2.6": upstream does not support going back to an older release line }, values: { webapps: "" } }
@@ -64,7 +64,7 @@ refuses:
     on_different_hosts: [master, regionserver]
     because: "`storage: local` only works on a single host: a region server on another host can't read the master's disk"
     help: "name one host for both, such as `masters: [h1], regionservers: [h1]`, or add `hdfs:` under `services` and remove `storage:`"
-  # HBase keeps a fifth of the heap free of both. Upstream's default is 0.4 for each.
+  # The memstore and the block cache together may use at most 80 % of the heap. Upstream's default is 0.4 for each.
   - keys: [hbase.regionserver.global.memstore.size]
     above: "(0.8 - config['hfile.block.cache.size'] | default(0.4)) | round(2)"
     because: "`{{ key }}` and `hfile.block.cache.size` exceed four fifths of the heap together: no region server would start"
@@ -86,7 +86,7 @@ tools:
 profile:
   env: { HBASE_HOME: "{{ paths.link }}", HBASE_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
-# What upstream's hbase script reads.
+# The variables that upstream's hbase script reads.
 ignored_env:
   HBASE_HEAPSIZE: "write `heap: 1G`"
   HBASE_OPTS: &options "write its Java options under `jvm:`, such as `-Dname=value`, or under `roles:` for a single role"
@@ -98,7 +98,7 @@ ignored_env:
 has_remote_data: true
 backup: { hook: hooks/backup.sh, restore_by: rehearsal }
 external_state:
-  # A master does not find the tables again without its nodes.
+  # A master does not find the tables again without its znodes.
   - { in: zookeeper, paths: ["{{ service.znode }}"], is_data: true }
   - { in: hdfs, paths: [/hbase], is_data: true, when: { storage: hdfs } }
   - { paths: ["{{ paths.data }}/root"], is_data: true, when: { storage: local } }
@@ -128,7 +128,7 @@ roles:
       - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
       - { template: _lib/programs/DumpStream.java, path: "{{ paths.config }}/src/DumpStream.java", on_change: nothing }
       - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/src/Refusal.java", on_change: nothing }
-    # Its folder in HDFS belongs to it; who owns all of HDFS gives it.
+    # HBase must own its root directory in HDFS, so the hook creates it as the HDFS superuser.
     init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
     run: &run
       jvm_options_before: -cp
@@ -144,7 +144,7 @@ roles:
         - "-Djava.io.tmpdir={{ paths.tmp }}"
         - "-Dhbase.log.dir={{ paths.logs }}"
         - "-Dhadoop.home.dir={{ paths.home }}"
-        # Java 17 opens none of this by itself.
+        # Java 17 denies access to these JDK internals by default.
         - "--add-opens=java.base/java.lang=ALL-UNNAMED"
         - "--add-opens=java.base/java.lang.reflect=ALL-UNNAMED"
         - "--add-opens=java.base/java.nio=ALL-UNNAMED"
@@ -199,7 +199,7 @@ roles:
       {{ 'the last few rows before it' if service.storage == 'hdfs' and config['hbase.wal.hsync'] | default(true) | string | lower == 'true'
       else 'the writes of the last 30 seconds before it' }}
     scale: { option: regionservers }
-    # Tables are served once a master has seen to what the last one, or all of HBase, left when it stopped.
+    # Tables are only served once the active master has initialized, which includes recovery from a failover or a full stop.
     ready:
       - { tcp: region }
       - &serves { http: { port: region-http, path: "/jmx?qry=Hadoop:service=HBase,name=RegionServer,sub=Server", pattern: '"regionCount" ?: ?(\d+)' } }

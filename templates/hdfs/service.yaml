@@ -93,7 +93,7 @@ settings:
 references:
   # With two NameNodes, only clients that have HDFS's configuration know this name, such as Spark.
   url: "hdfs://{{ cluster.name if services.hdfs.namenode | length > 1 else services.hdfs.namenode[0].at.names }}"
-  # The URLs of the NameNodes for WebHDFS, with commas between them. Only the active one answers.
+  # The comma-separated WebHDFS URLs of the NameNodes. Only the active NameNode serves requests.
   web: "{% for namenode in services.hdfs.namenode %}http://{{ namenode.at['names-http'] }}{{ '' if loop.last else ',' }}{% endfor %}"
 tools:
   - { name: hdfs, command: "sh '{{ paths.config }}/client/run.sh' hdfs" }
@@ -102,7 +102,7 @@ shell: {}
 profile:
   env: { HADOOP_HOME: "{{ paths.link }}", HADOOP_CONF_DIR: "{{ paths.config }}/client" }
   path: ["{{ paths.link }}/bin"]
-# What upstream's hadoop-functions.sh reads.
+# The variables that upstream's hadoop-functions.sh reads.
 ignored_env:
   HADOOP_HEAPSIZE*: "write `heap: 512M`"
   HADOOP_OPTS: &options "write its Java options under `jvm:`, such as `-Dname=value`, or under `roles:` for a single role"
@@ -124,8 +124,8 @@ roles:
     ports: { journal: 8485, journal-http: 8480 }
     stored_addresses: [journal]
     memory: { heap: { percent: 5, min: 64, max: 512, fixed_rule: true }, overhead: 80 }
-    # The first NameNode formats all of them. One that lost its data is given the same name space again, which it takes
-    # part in from then on; that needs all others to have theirs, and a NameNode at work with them.
+    # The first NameNode formats all JournalNodes. A JournalNode that lost its data rejoins the namespace (hooks/refill.sh).
+    # That requires all other JournalNodes to be formatted, and an active NameNode.
     data:
       suffix: -journal
       marker: "{{ cluster.name }}/current/VERSION"
@@ -148,7 +148,7 @@ roles:
     init: [{ name: refill, hook: hooks/refill.sh, within: 600 }]
     run: &run
       jvm_options_before: -cp
-      # A NameNode reads anew who leaves.
+      # A reload makes a NameNode reread the list of excluded DataNodes (`-refreshNodes`).
       reload: ["{{ '/bin/sh' if instance.role == 'namenode' }}", "{{ paths.config ~ '/namenode/reload.sh' if instance.role == 'namenode' }}"]
       command:
         - "{{ '/bin/sh' if instance.role == 'namenode' and not service.pair }}"
@@ -176,8 +176,8 @@ roles:
       after_units: [time-sync.target]
     ready: [{ tcp: journal }, { tcp: journal-http }]
     restart:
-      # A NameNode needs a majority of them for each change; one that is empty does not count. Before the first format
-      # all are. Nor does one that was restarted a moment ago: it takes part again from the next segment on.
+      # A NameNode needs a quorum of JournalNodes for each edit. An unformatted JournalNode does not count, though all are
+      # unformatted in a new cluster. Nor does a JournalNode that has just restarted: it rejoins with the next segment.
       before:
         - others: { tcp: journal }
         - any_of: [{ others: *formatted }, { http: { port: journal-http, path: "/jmx?qry=Hadoop:service=JournalNode,name=JournalNodeInfo", pattern: '"JournalsStatus" : "(\{\}|[^,]*false)' } }]
@@ -199,10 +199,10 @@ roles:
       names-ui: { port: names-http, page: true }
     stored_addresses: [names]
     readdress_hook: hooks/readdress.sh
-    # The one at work: the other one shows what it does not lead.
+    # Route to the active NameNode only: the standby's page is not authoritative.
     endpoints: { names-ui: { port: names-http, balancer_port: 19870, check: { http: { port: names-http, path: /isActive } } } }
     memory: { heap: { percent: 12, min: 128, max: 2048 }, overhead: 120 }
-    # One that lost its data takes all from the other one, which by then must be the active one.
+    # A NameNode that lost its data bootstraps from the other NameNode, which must be active by then.
     data: { suffix: -names, marker: current/VERSION, may_reinitialize: [{ any_of_role: { role: namenode, probe: *active } }] }
     files:
       - { template: files/format.sh.j2, path: "{{ paths.config }}/namenode/format.sh", on_change: nothing }
@@ -226,7 +226,7 @@ roles:
     ready: [{ tcp: names }, &state { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active|standby)"' } }]
     restart:
       before:
-        # The other one must be able to take over; it leaves its safe mode once it knows where all data are.
+        # The other NameNode must be able to take over. It leaves safe mode once the DataNodes have reported their blocks.
         - others: *state
         - others: &operational
             http:
@@ -267,7 +267,7 @@ roles:
           under_replicated: '"UnderReplicatedBlocks" ?: ?(\d+)'
         limits: { missing_blocks: 0 }
     verify: [*state]
-  # Watches the NameNode beside it, and makes it the active one once no other is (through ZooKeeper).
+  # The failover controller (ZKFC) monitors its host's NameNode, and makes it active if it wins the election in ZooKeeper.
   failover:
     when: { pair: true }
     count: { same_hosts_as: namenode }
@@ -312,10 +312,10 @@ roles:
       - { template: _lib/programs/Refusal.java, path: "{{ paths.config }}/src/Refusal.java", on_change: nothing }
       - { template: _lib/programs/BackupScope.java, path: "{{ paths.config }}/src/BackupScope.java", on_change: nothing }
       - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
-    # A file keeps the copies that were wanted as it was written: with few DataNodes, fewer.
+    # A file keeps the replication factor with which it was written, so the hook raises it after DataNodes are added.
     init: [{ name: copies, hook: hooks/copies.sh, after_start: true, within: 3600 }]
     run: *run
-    # The NameNodes copy what it has to the others first.
+    # Before a DataNode is removed, the NameNodes decommission it and re-replicate its blocks.
     scale:
       option: datanodes
       announced_to: [namenode]
@@ -324,7 +324,7 @@ roles:
     ready:
       - { tcp: blocks }
       - &registered { http: { port: blocks-http, path: "/jmx?qry=Hadoop:service=DataNode,name=DataNodeInfo", pattern: '(RUNNING)', otherwise: the DataNode has not registered with a NameNode } }
-      # Not before the NameNode knows where enough of the data are it takes any.
+      # The NameNode accepts no writes until enough blocks are reported for it to leave safe mode.
       - &open { any_of_role: { role: namenode, probe: *operational } }
     restart:
       before:

@@ -11,7 +11,7 @@ package:
   sources:
     - distribution: { packages: [influxdb, influxdb-client], home: /usr/share/doc/influxdb, units: [influxdb.service] }
 config:
-  # With the section before a dot: `coordinator.query-timeout: 30s`.
+  # Keys are prefixed with their section: `coordinator.query-timeout: 30s`.
   known_keys: config.txt
   reserved:
     bind-address: { because: &ports "use `ports:` in the inventory", instead: "ports: { backup: {{ value | split(':') | last | int }} }" }
@@ -53,11 +53,11 @@ security:
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
-    # `backup` is only open to the host itself. control.py answers at `state`.
+    # `backup` is only open to the host itself. control.py listens on `state`.
     ports: { http: 8086, state: 8087, backup: 8088 }
     addresses: { queries: { port: http, scheme: http } }
     endpoints:
-      # One server answers all queries, so that a chart does not jump between two that are a second apart.
+      # One server gets all queries, so that a chart does not jump between two servers whose data are a second apart.
       queries: { port: http, balancer_port: 8186, balance: single, check: &current { http: { port: state, path: /current } } }
     # The cache holds the points that are not in compressed files yet. control.py needs 20 MB.
     memory: { cache: { percent: 4, min: 32, max: 1024 }, overhead: 120 }
@@ -75,7 +75,7 @@ roles:
       env: { TMPDIR: "{{ paths.tmp }}" }
       stop_within: 60
       ready_within: 300
-    # Not `current`: a server catches up through its Telegraf, which starts after it.
+    # The probe `current` is not required here: a server catches up through its Telegraf, which starts after it.
     ready: [&answers { http: { port: http, path: /ping, status: 204 } }, &started { http: { port: state, path: /started } }]
     restart:
       before: [{ others: *current }]

@@ -16,8 +16,8 @@ package:
         url: "https://github.com/adoptium/temurin{{ version }}-binaries/releases/download/jdk-{{ release.tag }}/OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_hotspot_{{ release.release }}.tar.gz"
         sums: "https://github.com/adoptium/temurin{{ version }}-binaries/releases/download/jdk-{{ release.tag }}/OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_hotspot_{{ release.release }}.tar.gz.sha256.txt"
     - jlink:
-        # Checked by running what needs it: without java.desktop log4j finds no java.beans and logs nothing,
-        # without jdk.naming.rmi remote JMX does not connect, without java.compiler no compiler of others runs.
+        # Found by running the services: without java.desktop, log4j lacks java.beans and logs nothing; without
+        # jdk.naming.rmi, remote JMX does not connect; without java.compiler, third-party compilers do not run.
         modules:
           [java.base, java.compiler, java.desktop, java.instrument, java.logging, java.management, java.management.rmi,
            java.naming, java.net.http, java.rmi, java.security.jgss, java.security.sasl, java.sql, java.xml,

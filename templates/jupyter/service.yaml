@@ -2,7 +2,7 @@ title: JupyterLab
 description: Python notebooks that reach all other services
 needs:
   - python
-  # A notebook is the driver of its own application of Spark.
+  # A notebook is the driver of its own Spark application.
   - { service: spark, when: &with-spark { spark: true }, package: true }
   - { service: pyspark, when: *with-spark }
   - { service: java, when: *with-spark }
@@ -33,14 +33,14 @@ roles:
     ports: { http: 8888 }
     addresses: { web: { port: http, page: true } }
     endpoints: { web: { port: http, balancer_port: 19888, check: { http: { port: http, path: /api } }, idle_timeout: 86400 } }
-    # The server and one kernel with pandas. A session of Spark takes 400 MiB more.
+    # The server and one kernel with pandas. A Spark session takes 400 MiB more.
     memory: { overhead: 350 }
     data: { marker: files, unshared: true, may_begin_anew: true }
     files:
       - { template: files/server.json.j2, path: "{{ paths.config }}/server.json", mode: "0600" }
       - { template: programs/jupyter_control.py, path: "{{ paths.config }}/control.py" }
       - { template: files/page_config.json, path: "{{ paths.config }}/labconfig/page_config.json", on_change: nothing }
-      # Each kernel reads these at its start. A restart of the server would end all kernels.
+      # Each kernel reads these files at its start. A restart of the server would kill all kernels.
       - { template: files/cluster.json.j2, path: "{{ paths.config }}/cluster.json", mode: "0600", on_change: nothing }
       - { template: files/ca.pem.j2, path: "{{ paths.config ~ '/ca.pem' if security.accepts_tls }}", on_change: nothing }
       - { template: programs/cluster.py, path: "{{ paths.config }}/python/cluster.py", on_change: nothing }
@@ -60,7 +60,7 @@ roles:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run]
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", write-welcome]
       tmp_folder: "{{ paths.tmp }}"
-      # A request to its API can end it with exit code 0.
+      # An API request can shut the server down with exit code 0.
       always_restart: true
       # The first start compiles the libraries.
       ready_within: 300

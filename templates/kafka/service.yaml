@@ -89,8 +89,8 @@ versions:
       admin_package: kafka.admin
       tools_package: kafka.tools
     settings: { mode: zookeeper }
-# Two rolls: https://kafka.apache.org/39/getting-started/upgrade. Brokers of both versions understand each other as
-# long as the older one's protocol is spoken.
+# An upgrade takes two rolling restarts: https://kafka.apache.org/39/getting-started/upgrade. Brokers of both versions are
+# compatible as long as the inter-broker protocol is pinned to the older version.
 finalize:
   - { when: { mode: zookeeper }, pins: { inter.broker.protocol.version: protocol } }
   - { when: { mode: kraft }, raises: { action: kafka/features, features: features, text: its feature levels } }
@@ -140,7 +140,7 @@ refuses:
     above: count.brokers
     because: "`{{ key }}` needs {{ value }} replicas, but the number of brokers is {{ limit }}: such a topic can't be created"
     help: "write `{{ key }}: {{ limit }}`, or remove it: sdtd chooses a value that fits the number of brokers"
-  # Brokers ask the same of the topic that keeps the offsets of consumer groups.
+  # `min.insync.replicas` also applies to `__consumer_offsets`.
   - keys: [min.insync.replicas]
     above: "[config['default.replication.factor'] | default(3), config['offsets.topic.replication.factor'] | default(3), count.brokers] | min"
     because: "a write with `acks=all` needs {{ value }} replicas in sync, but topics have only {{ limit }}: all writes would fail"
@@ -203,7 +203,7 @@ warns:
     if: value == false
     because: "`sdtd verify` creates a test topic, which could not be deleted afterwards"
     help: "remove `{{ key }}`"
-  # Brokers delete whole segments, and never the one that is written to.
+  # Brokers delete whole segments, and never the active segment.
   - keys_of: topics
     keys: [retention.ms]
     if: value >= 0
@@ -255,9 +255,9 @@ settings:
         through:
           # Controllers run and wait for the brokers.
           - { value: controllers-beside }
-          # Brokers know the controllers; as soon as all do, these take over, and write to ZooKeeper as well.
+          # Brokers register with the controllers. Once all have, the controllers take over, and dual-write to ZooKeeper.
           - { value: both, before_next: &moved [{ exec: { hook: hooks/moved.sh, within: 60 } }], undo_to: zookeeper }
-          # Brokers know nothing but the controllers.
+          # Brokers run in KRaft mode, and no longer use ZooKeeper.
           - { value: brokers-moved, before_next: *moved }
         undo: { text: give the metadata back to ZooKeeper, hook: hooks/unmove.sh, within: 120 }
   combined:
@@ -301,7 +301,7 @@ tools:
   - { name: kafka-metadata-quorum.sh, command: "{% if release.quorum %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.quorum }}{% endif %}" }
   - { name: kafka-cluster.sh, command: "{% if release.quorum %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} org.apache.kafka.tools.ClusterTool{% endif %}" }
   - { name: zookeeper-shell.sh, command: "{% if release.log == 'log4j.properties' %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} org.apache.zookeeper.ZooKeeperMain -server{% endif %}" }
-  # Tutorials begin with these. A second server on the same folders and ports could not start.
+  # Stubs, since tutorials begin with these scripts. A second server on the same directories and ports could not start.
   - { name: kafka-server-start.sh, command: &by-sdtd "sh -c 'echo \"sdtd runs the servers here: use sdtd status, sdtd start and sdtd stop\" >&2; exit 1'" }
   - { name: kafka-server-stop.sh, command: *by-sdtd }
   - { name: zookeeper-server-start.sh, command: *by-sdtd }
@@ -313,7 +313,7 @@ shell:
 profile:
   env: { KAFKA_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]
-# What upstream's kafka-run-class.sh reads.
+# The variables that upstream's kafka-run-class.sh reads.
 ignored_env:
   KAFKA_HEAP_OPTS: "write `heap: 512M`"
   JMX_PORT: &options "write its Java options under `jvm:`, such as `-Dname=value`"
@@ -338,7 +338,7 @@ security:
      ssl.client.auth, ssl.key*, ssl.truststore.*, sasl.*, listener.name.*, zookeeper.ssl.*, zookeeper.set.acl]
   users: kafka/users
   after_phase: hooks/znode-acls.sh
-# Brokers can't use their folders without the metadata.
+# Brokers can't use their log directories without the metadata in ZooKeeper.
 external_state:
   - { in: zookeeper, paths: ["{{ service.chroot }}"], is_data: true, when: { mode: *zookeeper } }
   - in: zookeeper
@@ -352,10 +352,10 @@ roles:
   controller:
     when: { mode: *controllers, combined: false }
     count: { key: { name: controllers, default: 3, odd: true } }
-    # Apart from the brokers' and from what brokers without a number of their own take (up to 1000).
+    # Well above the brokers' ids, and above `reserved.broker.max.id` (1000), where generated broker ids begin.
     id: { first: 3001, last: 3999 }
     ports: { controller: 9093, controller-peers: 9394 }
-    # No reload: the client that follows the metadata keeps the certificate of its start (KAFKA-20025).
+    # No reload: the Raft client keeps the certificate that it loaded at startup (KAFKA-20025).
     tls: { ports: [controller-peers], replaced_ports: { controller: controller-peers } }
     stored_addresses: [controller, controller-peers]
     readdress_hook: hooks/readdress.sh
@@ -411,7 +411,7 @@ roles:
         before: [{ driver: kafka/quorum-others }]
       within: 900
     lifecycle:
-      # KIP-853: an empty one starts as an observer.
+      # KIP-853: a controller with an empty log starts as an observer.
       dynamic_quorum: &quorum
         leader: { driver: kafka/controller }
         voters: kafka/voters
@@ -426,7 +426,8 @@ roles:
     when: { combined: false }
     count: { key: { name: brokers, default: 3, per_host: true } }
     id: { first: 1, last: 999, first_setting: first_id }
-    # Programs log in at `secure`. Brokers and sdtd show a certificate at `peers`. Further brokers of a host count up.
+    # Clients authenticate with SASL at `secure`; brokers and sdtd with mutual TLS at `peers`. Further brokers on a host count
+    # up from these ports.
     ports: { client: 9092, secure: 9094, peers: 9294, outside: 19092 }
     addresses: { bootstrap: { port: client, proxy: kafka/proxy }, secure-bootstrap: { port: secure, proxy: kafka/proxy } }
     tls: &tls
@@ -434,12 +435,12 @@ roles:
       replaced_ports: { client: peers }
       names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"
       refused_clients: { exec: { hook: hooks/refused-clients.sh, within: 10 } }
-    # Brokers tell clients where the others are, so those on another network need addresses of their own.
+    # Clients connect to the brokers' advertised addresses, so clients on another network need a listener of their own.
     outside: &outside
       port: outside
       risk: anyone who reaches these addresses can read and delete everything, unless security is on and finalized
       verify: [{ driver: kafka/advertised }]
-    # For the first question only: what it is answered names the brokers themselves.
+    # The load balancer is only for bootstrapping: the metadata response has the brokers' own addresses.
     endpoints:
       bootstrap: { port: client, balancer_port: 9192, mode: tcp, idle_timeout: 3600 }
       secure-bootstrap: { port: secure, balancer_port: 9194, mode: tcp, idle_timeout: 3600 }
@@ -464,9 +465,9 @@ roles:
       - *readdress-source
       - *record-package
       - *move-file
-    # Brokers have a copy of the controllers' log, and find them by it.
+    # Brokers have a replica of the metadata log, and read the controllers' addresses from it.
     readdress_hook: hooks/readdress.sh
-    # Folders of brokers that were there before their controllers are left alone.
+    # The log directories of brokers that were migrated from ZooKeeper are not formatted again.
     init: [{ name: format, hook: hooks/format.sh, when: { mode: [kraft, brokers-moved] }, each_folder: true }]
     run: *run
     dynamic_config: kafka/live
@@ -500,7 +501,7 @@ roles:
       ports: [secure, peers, controller-peers]
       replaced_ports: { client: peers, controller: controller-peers }
     stored_addresses: [controller, controller-peers]
-    # A run that is killed once all have joined would not know any more that they hold nothing yet.
+    # No scaling: after a run is killed once the new nodes have joined, the next would not know that they have no replicas yet.
     scale: null
     memory: { heap: { percent: 25, min: 256, max: 2048 }, overhead: 180 }
     data:

@@ -1,5 +1,5 @@
 title: Kazoo
-# The ZooKeeper client with which one instance of an app at a time works.
+# The ZooKeeper client for the lock that lets only one instance of an app run at a time.
 user: root
 versions: { distribution: {} }
 package:

@@ -1,11 +1,11 @@
 title: keepalived
 description: one IP address that moves to a live host
-# An address that goes to another host when its own is gone, or HAProxy on it is.
+# The floating address moves to another host when its current host, or HAProxy on that host, goes down.
 needs: [haproxy]
 versions: { distribution: {} }
-# It opens raw sockets and gives the host addresses.
+# keepalived opens raw sockets and adds addresses to interfaces.
 user: root
-# Its package has /etc/keepalived.
+# The distribution's package owns /etc/keepalived.
 folder_name: sdtd-keepalived
 package:
   link: /opt/keepalived

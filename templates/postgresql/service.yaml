@@ -21,7 +21,7 @@ versions:
         superuser_reserved_connections track_activity_query_size track_commit_timestamp transaction_buffers wal_buffers
         wal_level
   "15": { releases: [bookworm], no_upgrade_from: { "17": *major }, values: *values }
-  # Those of Ubuntu 22.04, 24.04 and 26.04. No test runs them.
+  # The versions in Ubuntu 22.04, 24.04 and 26.04. No test runs them.
   "14": { releases: [jammy], values: *values }
   "16": { releases: [noble], values: *values }
   "18": { releases: [resolute], values: *values }
@@ -100,7 +100,7 @@ settings:
     help: the password of the user `sdtd` for changes through Patroni's port; can't change
     fixed: true
 references:
-  # One host and no options, since drivers have nothing else in common.
+  # A URL with one host and no driver-specific options, since that is all that every driver understands.
   primary:
     for_each: databases
     needs: &balancer [{ service: haproxy, when: { replicated: true }, or_if_present: true }]
@@ -183,7 +183,7 @@ warns:
     help: "write a smaller number, and let the applications share connections, for example with PgBouncer"
 shell:
   command: psql
-  # As the owner of the database for applications, and not by the socket, where every user is trusted.
+  # Connect as the owner of the application database, and over TCP: the Unix socket trusts every user.
   env: { PGHOST: "{{ host.local_address }}", PGPORT: "{{ instance.ports.sql }}", PGUSER: "{{ service.database }}" }
   setup: files/shell.sh.j2
 profile:
@@ -196,7 +196,7 @@ security:
   after_phase: hooks/znode-acls.sh
   reserved_keys: [ssl, ssl_cert_file, ssl_key_file, ssl_ca_file]
 backup: { hook: hooks/backup.sh, restore_by: swap }
-# Its paths are the names of users. Each takes the database of its name along.
+# The paths of this hook are user names. Each user is dropped together with the database of the same name.
 delete_hook: hooks/delete.sh
 external_state:
   - in: zookeeper
@@ -215,8 +215,8 @@ roles:
       reloads: true
       names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"
     endpoints:
-      # Patroni answers the checks at its own port. It logs an error for each GET request of HAProxy, which does not read the
-      # whole answer, but not for OPTIONS.
+      # Patroni serves the health checks at its own port. They use OPTIONS: Patroni logs an error for each GET, since HAProxy
+      # does not read the whole response.
       primary:
         port: sql
         balancer_port: 5000
@@ -234,9 +234,9 @@ roles:
     # Patroni needs 40 MB and PostgreSQL 25 MB; the rest is for connections.
     memory: { cache: { percent: 12, min: 32, max: 4096 }, overhead: 150 }
     data:
-      # A copy of the primary's data gets this file last.
+      # A base backup from the primary writes this file last.
       marker: main/global/pg_control
-      # A server without data copies those of the primary.
+      # A server without data clones the primary.
       may_reinitialize: [{ any_of_role: { role: server, probe: &primary { http: { port: api, path: /primary } } } }]
       may_begin_anew: true
     files:
@@ -264,11 +264,11 @@ roles:
       - &serves { any_of: [*primary, { http: { port: api, path: "/replica?lag=16MB" } }] }
       # `ready` is awaited after each start and reload, so the databases exist before the services that need them start.
       - &has_databases { exec: { hook: hooks/create-databases.sh, within: 300 } }
-    # The data of a server are deleted only while all others have theirs.
+    # A server's data are deleted only while all other servers are up to date.
     scale: { option: database-servers, needs: zookeeper, before_removal: [{ others: *serves }] }
     restart:
       before: [{ others: *serves }]
-      # For example those that got a setting with which PostgreSQL does not start.
+      # Unhealthy servers restart first, such as those with a setting with which PostgreSQL does not start.
       unhealthy_first: { healthy: &healthy [{ tcp: sql }, *serves] }
       drain:
         before_stop: hooks/hand-over.sh

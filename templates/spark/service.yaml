@@ -20,7 +20,7 @@ package:
   sources:
     - maven: { lock: "packages/{{ version }}.lock", into: jars }
     - archives:
-        # It is published in Maven repositories only.
+        # The Kafka connector is published in Maven repositories only.
         lacks: { kafka: the connector for Kafka }
         parts:
           - url: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz"
@@ -119,7 +119,7 @@ profile:
   env: { SPARK_HOME: "{{ paths.link }}", SPARK_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
 external_state:
-  # The masters' list of workers and drivers. Jobs go on from their checkpoints.
+  # The masters' list of workers and drivers. It is not data, since jobs resume from their checkpoints.
   - { in: zookeeper, paths: [/spark] }
   - { in: hdfs, paths: [/spark], is_data: true, when: { storage: hdfs } }
   - { paths: ["{{ paths.data }}/storage"], is_data: true, when: { storage: local } }
@@ -258,7 +258,7 @@ roles:
         gauges: { cores_used: '"coresused" : (\d+)', lent_mb: '"memoryused" : (\d+)' }
     verify: [*registered]
   history:
-    # It reads what drivers on all hosts write.
+    # The history server reads the event logs of drivers on all hosts, so it needs HDFS.
     when: { storage: hdfs }
     count: { key: { name: history_servers, default: 1, min: 0, max: 1 } }
     ports: { history-http: 18080 }

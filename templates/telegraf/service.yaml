@@ -1,6 +1,6 @@
 title: Telegraf
 description: copies JSON messages from Kafka into InfluxDB
-# It carries JSON messages from Kafka into the InfluxDB server on its host.
+# Telegraf copies JSON messages from Kafka into the InfluxDB server on its host.
 needs: [kafka, influxdb]
 # Upstream's package has folders and a user `telegraf`, and many hosts have it for their own metrics.
 user: sdtd-telegraf
@@ -20,7 +20,7 @@ package:
             take: [usr/bin/telegraf]
             into: bin
 config:
-  # Of its section `agent`.
+  # The keys of Telegraf's `agent` section.
   known_keys: config.txt
   reserved:
     metric_buffer_limit: it follows from the number of topics, since a full buffer would drop points
@@ -50,10 +50,10 @@ roles:
     files:
       - { template: files/telegraf.conf.j2, path: "{{ paths.config }}/telegraf.conf", mode: "0600" }
     run:
-      # Without `--unprotected` it locks passwords in memory, and crashes where that is not allowed, as in containers.
+      # Without `--unprotected`, Telegraf locks passwords in memory, and crashes where that is not allowed, as in containers.
       command: ["{{ paths.home }}/bin/telegraf", --unprotected, --strict-env-handling, --config, "{{ paths.config }}/telegraf.conf"]
       ready_within: 60
-    # This says only that it runs. InfluxDB's probe `current` fails if a reader falls behind the others.
+    # This probe only shows that Telegraf runs. InfluxDB's probe `current` fails if a reader falls behind the others.
     ready: &runs [&answers { http: { port: health, path: / } }]
     restart: { before: [{ others: *answers }], within: 120 }
     status: { health: *runs }

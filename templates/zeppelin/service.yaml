@@ -10,7 +10,7 @@ package:
     - archive:
         url: "https://archive.apache.org/dist/zeppelin/zeppelin-{{ version }}/zeppelin-{{ version }}-bin-all.tgz"
         sums: "https://archive.apache.org/dist/zeppelin/zeppelin-{{ version }}/zeppelin-{{ version }}-bin-all.tgz.sha512"
-    # Second, though locked: it has the REST interface and the notes, but neither pages nor interpreters.
+    # Maven is second although it is locked: its jars have the REST API and the notes, but neither web UI nor interpreters.
     - maven: { lock: "packages/{{ version }}.lock", into: lib }
 config:
   known_keys: config.txt
@@ -57,19 +57,19 @@ warns:
   - when: { notes: [folder, git], notes_in: "", spare: true }
     because: "each server has its own notes: if a host is down, its notes are missing on the others, and new notes stay on the host where they were written"
     help: "set `notes_in:` to a folder that all hosts mount, or write `servers: 1`"
-# What upstream's common.sh reads for the server; that of interpreters works.
+# The variables that upstream's common.sh reads for the server. The variables for interpreters do take effect.
 ignored_env:
   ZEPPELIN_MEM: "write `heap: 1G`"
   ZEPPELIN_JAVA_OPTS: "write its Java options under `jvm:`, such as `-Dname=value`"
 security:
-  # The server and its interpreters talk at ports without a login, which Zeppelin opens on all addresses.
+  # The server and its interpreters talk over unauthenticated ports, which Zeppelin opens on all addresses.
   exposure: { http: "", random: run programs at a random port }
 roles:
   server:
     count: { key: { name: servers, default: 1 } }
     ports: { http: 8080 }
     addresses: { web: { port: http, page: true } }
-    # Each server has its notes in memory and writes them back whole: with two at work the last writer would win.
+    # Each server has its notes in memory and writes them back whole: with two active servers the last writer would win.
     endpoints: { web: { port: http, balancer_port: 19090, balance: single, check: { http: { port: http, path: /api/version } }, idle_timeout: 86400, same_origin: true } }
     memory: { heap: { percent: 15, min: 256, max: 1024 }, overhead: 160 }
     data: { marker: interpreter.json, unshared: true }
@@ -77,11 +77,11 @@ roles:
       - { template: files/zeppelin-site.xml.j2, path: "{{ paths.config }}/zeppelin-site.xml" }
       - { template: files/shiro.ini.j2, path: "{{ paths.config }}/shiro.ini", mode: "0600" }
       - { template: files/log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }
-      # How HDFS is reached where it is this cluster's: by its name, whichever NameNode is at work.
+      # The client configuration for this cluster's HDFS: its nameservice resolves to whichever NameNode is active.
       - { template: files/core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' else '' }}" }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' else '' }}" }
       - { template: files/zeppelin.sh.j2, path: "{{ paths.config }}/zeppelin.sh", mode: "0755" }
-      # What people change in it on Zeppelin's own page is kept by Zeppelin.
+      # Written only once, since Zeppelin saves the changes that users make in its UI to this file.
       - { template: files/interpreter.json.j2, path: "{{ instance.data[0] }}/interpreter.json", mode: "0600", on_change: nothing, first_start_only: true }
     run:
       jvm_options_before: -cp
@@ -106,9 +106,9 @@ roles:
         ZEPPELIN_CONF_DIR: "{{ paths.config }}"
         ZEPPELIN_LOG_DIR: "{{ paths.logs }}"
         ZEPPELIN_LOCAL_IP: "{{ host.address }}"
-        # Without it the server ends as soon as its standard input does.
+        # Without this variable, the server exits as soon as its standard input is closed.
         ZEPPELIN_IDENT_STRING: "{{ cluster.name }}"
-      # A folder that hosts mount; what Hadoop keeps is none.
+      # `notes_in` must be writable if it is a mounted directory. With Hadoop it is not a local path.
       writes: ["{{ service.notes_in if service.notes != 'hadoop' else '' }}"]
       stop_within: 60
       ready_within: 180

@@ -2,7 +2,7 @@ title: Apache ZooKeeper
 description: elects leaders and keeps metadata for other services
 needs: [java, ecj]
 versions:
-  # An ordinary roll: servers of both understand each other, and the newer one reads the older one's files.
+  # An ordinary rolling upgrade: servers of both versions are compatible, and the newer version reads the older one's files.
   "3.8.7": &line-3-8
     upgrade_from: ["3.6"]
     no_upgrade_from: { "3.9": &older upstream does not support going back to an older release line }
@@ -71,7 +71,7 @@ shell: { command: zkCli.sh, setup: files/shell.sh.j2 }
 profile:
   env: { ZOOKEEPER_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]
-# What upstream's zkEnv.sh and zkServer.sh read.
+# The variables that upstream's zkEnv.sh and zkServer.sh read.
 ignored_env:
   ZK_SERVER_HEAP: "write `heap: 256M`"
   SERVER_JVMFLAGS: &options "write its Java options under `jvm:`, such as `-Dname=value`"
@@ -98,7 +98,7 @@ roles:
     id: { first: 1, last: 255 }
     ports: { client: 2181, peer: 2888, election: 3888 }
     addresses: { connect string: { port: client } }
-    # No reload: the client port keeps the certificate of its start.
+    # No reload: the client port keeps the certificate that it loaded at startup.
     tls: {}
     memory: { heap: { percent: 8, min: 64, max: 512 }, overhead: 64 }
     data: { marker: version-2, may_reinitialize: [quorum_of_others] }
@@ -116,7 +116,7 @@ roles:
       - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
       - { template: programs/repair-first-start.sh, path: "{{ paths.config }}/repair-first-start.sh", on_change: nothing }
       - { template: files/myid.j2, path: "{{ instance.data[0] }}/myid" }
-      # Without it an empty server does not vote before it has caught up: only the first ones get it.
+      # Without this marker, an empty server does not vote until it has synced. So only the founding members get it.
       - { template: files/initialize.j2, path: "{{ instance.data[0] }}/initialize", on_change: nothing, first_start_only: true }
     run:
       before_start: [/bin/sh, "{{ paths.config }}/repair-first-start.sh", "{{ instance.data[0] }}"]
@@ -168,10 +168,10 @@ roles:
         joined:
           - { send: { port: client, text: srvr, pattern: '(?m)^Mode: (follower|leader)' } }
           - { send: { port: client, text: isro, pattern: '^(rw)', otherwise: *alone } }
-        # Not its port alone: a JVM that is being started takes connections seconds before it answers any.
+        # A TCP probe is not enough: a starting JVM accepts connections seconds before it responds on them.
         second_joined: [{ send: { port: client, text: ruok, pattern: '^(imok)' } }]
-        # It refuses clients that have seen a later change than its own last one, and the epoch of an election counts
-        # as one: there must be a change of this epoch in its log, such as a session.
+        # A server refuses clients that have seen a higher zxid than its own last one, and each election raises the zxid's
+        # epoch. So its log must have a transaction of the current epoch, such as the creation of a session.
         alone_ready: [{ exec: { hook: hooks/session.sh, within: 60 } }]
     metrics:
       - probe: { send: { port: client, text: mntr, pattern: '(?s)zk_version.*' } }

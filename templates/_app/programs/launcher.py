@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 # Written by sdtd; it is overwritten by the next deploy.
-"""Runs the command of an app, and tells sdtd how it is doing.
+"""Runs the command of an app, and reports its state to sdtd.
 
 launcher.py run      runs it: all the time, while it holds a lock, on a schedule, or once
-launcher.py exec …   becomes another command, with the app's folder and variables
+launcher.py exec …   execs another command, with the app's folder and variables
 launcher.py state    prints the instance's state
-launcher.py ready    fails unless the instance has started, and its port or health path answers
+launcher.py ready    fails unless the instance has started, and its port or health path responds
 launcher.py serves   also fails while a load balancer of its route sends it no requests
 launcher.py healthy  also fails if the last scheduled run failed
 
@@ -48,9 +48,9 @@ SESSION_TIMEOUT = 15
 # session timeout at the latest, so the command is gone before another instance gets the lock.
 LOCK_GRACE = 4
 PAUSE = 0.25
-# Seconds in which each load balancer hears that an instance stops. They ask its agent twice a second.
+# Seconds until each load balancer knows that an instance is stopping. They poll its agent twice a second.
 AGENT_DELAY = 1.5
-# Seconds that a load balancer has for its verdict. One that is off must not slow down `sdtd status`.
+# Timeout in seconds for a load balancer's view of this instance. A host that is off must not slow down `sdtd status`.
 VERDICT_TIMEOUT = 1
 # The exit code of a shell that does not find a program.
 NOT_FOUND = 127
@@ -80,7 +80,7 @@ class InstanceLock:
         from kazoo.handlers.threading import SequentialThreadingHandler
 
         class ImpatientHandler(SequentialThreadingHandler):
-            """Gives up a dead server after a second. By default that takes the whole session, and loses the lock."""
+            """Gives up connecting to a dead server after a second. The default is the session timeout, which loses the lock."""
 
             def create_connection(self, *args: object, **options: object) -> object:
                 return super().create_connection(*args, **dict(options, timeout=1))
@@ -95,7 +95,7 @@ class InstanceLock:
         self.client.start(timeout=60)
 
     def note_connection(self, state: str) -> None:
-        """Remembers since when the connection is down, and whether the session has ended."""
+        """Records when the connection was lost, and whether the session has expired."""
         self.has_expired |= state == "LOST"
         if state == "CONNECTED":
             self.disconnected_since = None
@@ -112,7 +112,7 @@ class InstanceLock:
                 self.has_expired = False
                 if self.lock.acquire(blocking=False):
                     return
-                # A node's name is new each time that an instance takes the lock.
+                # The znode has a new name each time that an instance acquires the lock.
                 first = min(self.client.get_children(self.folder), key=lambda node: node[-10:], default=None)
             except KazooException:
                 first = None
@@ -129,7 +129,7 @@ class InstanceLock:
             raise LockLost()
 
     def release(self) -> None:
-        """Ends the session, so that another instance takes over at once."""
+        """Ends the session, so that another instance takes over immediately."""
         self.client.stop()
 
 
@@ -143,16 +143,16 @@ class RouteAgent:
         threading.Thread(target=self.serve, daemon=True).start()
 
     def serve(self) -> None:
-        """Answers each connection with the state."""
+        """Sends the state to each connection."""
         while True:
             try:
                 with self.listener.accept()[0] as connection:
                     connection.sendall(self.answer)
             except OSError:
-                time.sleep(0.05)  # the load balancer asks again
+                time.sleep(0.05)  # the load balancer retries
 
     def drain(self, process: subprocess.Popen[bytes], within: float) -> None:
-        """Keeps new requests away, and waits up to `within` seconds until the command has answered the others."""
+        """Stops new requests, and waits up to `within` seconds until the command has finished those in flight."""
         self.answer = b"down\n"
         time.sleep(AGENT_DELAY)
         until = time.monotonic() + within
@@ -203,7 +203,7 @@ class Launcher:
             return "stopped"
 
     def check_port(self) -> None:
-        """Exits with an error unless the app's port, if it has one, is open and its health path answers with status 200."""
+        """Exits with an error unless the app's port, if it has one, is open and its health path returns status 200."""
         port, path = self.instance["port"], self.app["health"]
         if not port:
             return
@@ -211,7 +211,7 @@ class Launcher:
         try:
             connection.connect()
             if path:
-                # The same as the load balancer sends.
+                # The same request as the load balancer's health check.
                 host = ((self.app["route"] or {}).get("hosts") or ["localhost"])[0]
                 connection.request("GET", path, headers={"Host": host})
                 answer = connection.getresponse()
@@ -222,7 +222,7 @@ class Launcher:
             sys.exit("port %d does not answer: %s" % (port, error))
 
     def check_balancers(self) -> None:
-        """Exits with an error if a load balancer sends this instance no requests. One that does not answer does not count."""
+        """Exits with an error if a load balancer sends this instance no requests. Unreachable load balancers are ignored."""
         if not self.instance.get("agent_port"):
             return
         route = read_json("balancers.json")
@@ -346,10 +346,10 @@ class Launcher:
             stop_process_group(process, signal.SIGQUIT if self.is_static else signal.SIGTERM, stop_within)
 
     def become_command(self, command: list[str]) -> NoReturn:
-        """Becomes a command of `sdtd shell`. Its runtime is in the shell's temporary folder, since the app is using its own."""
+        """Execs a command for `sdtd shell`. Its runtime is in the shell's temporary folder, since the app is using its own."""
         environment = self.environment(os.path.join(os.environ["TMPDIR"], "runtime"))
         os.chdir(self.instance["code"])
-        # Python ignores these, and the command would inherit that.
+        # Python ignores these signals, and the command would inherit that disposition.
         for number in (signal.SIGPIPE, signal.SIGXFSZ):
             signal.signal(number, signal.SIG_DFL)
         try:
@@ -377,13 +377,13 @@ class Launcher:
             log("ERROR" if code else "INFO", "the run ended with exit code %d" % code)
 
     def run_once(self) -> NoReturn:
-        """Runs the command unless this version has succeeded before, and then stays, so that sdtd sees the result."""
+        """Runs the command unless this version has succeeded before, and then keeps running, so that sdtd sees the result."""
         version = json.dumps([self.app["command"], self.app["env"], self.instance["code"], self.instance["packages"]])
         marker = os.path.join(self.instance["data"], "done-" + hashlib.sha256(version.encode()).hexdigest()[:12])
         if not os.path.exists(marker):
             code = self.run_command("starting")
             if code:
-                # Without an error, or the service manager would repeat a job that fails halfway for ever.
+                # Exit without an error, or the service manager would retry a job that fails halfway forever.
                 print(describe_end(code) + "; the next deploy runs it again", flush=True)
                 sys.exit(0)
             # After a power cut, the marker must neither be there without the command's results, nor be missing.
@@ -430,7 +430,7 @@ class Launcher:
 
 
 def has_established_connection(table: Iterable[str], address: str, port: int) -> bool:
-    """Whether the lines of a TCP table of proc_net(5) have one at an IPv4 address and port."""
+    """Whether the lines of a TCP table of proc_net(5) have an established connection at an IPv4 address and port."""
     packed = socket.inet_aton(address)
     # Local hosts share these tables, and differ by their addresses.
     own = ("%08X" % int.from_bytes(packed, sys.byteorder) if any(packed) else "") + ":%04X" % port
@@ -452,7 +452,7 @@ def next_run(schedule: str, timezone: str | None, now: float) -> datetime.dateti
     from croniter import croniter  # only scheduled apps have it
 
     zone = ZoneInfo(timezone) if timezone else datetime.timezone.utc
-    # croniter gets no zone: its versions differ in how they handle those days. It begins early, for a skipped time.
+    # croniter gets no zone: its versions differ in how they handle DST. The search begins early, to find a skipped time.
     times = croniter(schedule, datetime.datetime.fromtimestamp(now, zone).replace(tzinfo=None) - datetime.timedelta(hours=1))
     while True:
         due = times.get_next(datetime.datetime).replace(tzinfo=zone)

@@ -14,11 +14,11 @@ def list_runs(schedule: str, start: str, count: int) -> list[str]:
     return runs
 
 
-def test_a_time_that_spring_skips_comes_an_hour_later() -> None:
+def test_time_skipped_by_dst_runs_an_hour_later() -> None:
     assert list_runs("30 2 * * *", "2026-03-27 12:00", 3) == ["28 01:30", "29 01:30", "30 00:30"]
 
 
-def test_a_time_that_autumn_repeats_counts_once() -> None:
+def test_time_repeated_by_dst_runs_once() -> None:
     assert list_runs("30 2 * * *", "2026-10-24 12:00", 2) == ["25 00:30", "26 01:30"]
 
 

@@ -6,7 +6,7 @@ import java.util.List;
 final class BackupScope {
     private final List<String> excluded;
 
-    /** Excludes these paths, and the one below which a restore stages its data. */
+    /** Excludes these paths, and the path below which a restore stages its data. */
     BackupScope(List<String> excluded, String staging) {
         this.excluded = new ArrayList<>(excluded);
         this.excluded.add(staging);

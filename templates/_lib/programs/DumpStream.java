@@ -13,7 +13,7 @@ import java.util.Arrays;
 /**
  * Writes files to a dump, and unpacks dumps.
  *
- * <p>After {@link #MAGIC}, each file has its relative path and then chunks, each after its length. An empty chunk ends a file, and
+ * <p>After {@link #MAGIC}, each file has its relative path and then length-prefixed chunks. An empty chunk ends a file, and
  * an empty path the dump. Unlike tar, this lets a dump go on after a file that can't be read to its end. Such a file is truncated, so
  * a hook writes a marker after all files that belong together.
  */

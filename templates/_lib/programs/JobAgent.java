@@ -19,13 +19,13 @@ import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.ObjectMapper;
 import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.node.ObjectNode;
 
 /**
- * Answers sdtd's requests about jobs (docs/design/jobs.md), and keeps their records and files in the engine's storage. A
+ * Handles sdtd's requests about jobs (docs/design/jobs.md), and keeps their records and files in the engine's storage. A
  * subclass talks to the engine. sdtd decides what is done, and in which order.
  */
 abstract class JobAgent {
     static final ObjectMapper JSON = new ObjectMapper();
-    /** The most bytes of text in one answer; sdtd reads lines of up to 64 KiB. */
-    static final int ANSWER_BYTES = 60_000;
+    /** The maximum size of the text in one response; sdtd reads lines of up to 64 KiB. */
+    static final int MAX_RESPONSE_BYTES = 60_000;
 
     /** How many states and runs of earlier versions stay, besides those that the latest run needs. */
     private static final int KEPT_VERSIONS = 2;
@@ -46,13 +46,13 @@ abstract class JobAgent {
     /** Submits the run to the engine. */
     abstract void submitRun(JobRun run) throws Exception;
 
-    /** Returns the state of the run; throws if the engine does not answer. */
+    /** Returns the state of the run; throws if the engine does not respond. */
     abstract Status fetchStatus(JobRun run) throws Exception;
 
     /** Asks the run to save its state and end. */
     abstract void stopRun(JobRun run) throws Exception;
 
-    /** Asks the run to end at once. */
+    /** Asks the run to end immediately. */
     abstract void cancelRun(JobRun run) throws Exception;
 
     /** Writes a savepoint of the run, and returns its path. */
@@ -61,7 +61,7 @@ abstract class JobAgent {
     /** Returns the end of the log of the run. */
     abstract String readLog(JobRun run) throws Exception;
 
-    /** The answer to the request `status`. */
+    /** The response to a `status` request. */
     public static final class Status {
         public String state = "absent";
         public String detail = "";
@@ -70,20 +70,20 @@ abstract class JobAgent {
         public Long records_in, records_out, lag;
     }
 
-    /** Answers the requests on standard input, and ends the process with that input, even during a request. */
+    /** Serves the requests on standard input. Exits when that input is closed, even during a request. */
     void serveRequests() throws IOException {
         var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         var worker = Executors.newSingleThreadExecutor();
-        printAnswer("Ok", null);
+        printResponse("Ok", null);
         for (String line; (line = input.readLine()) != null; ) {
             var request = JSON.readTree(line);
             worker.execute(() -> {
                 try {
-                    printAnswer("Ok", answerRequest(request));
+                    printResponse("Ok", handleRequest(request));
                 } catch (Refusal refusal) {
-                    printAnswer("Err", summarizeError(refusal.getMessage()));
+                    printResponse("Err", summarizeError(refusal.getMessage()));
                 } catch (Throwable error) {
-                    printAnswer("Err", summarizeError(error.toString()));
+                    printResponse("Err", summarizeError(error.toString()));
                 }
             });
         }
@@ -91,8 +91,8 @@ abstract class JobAgent {
         Runtime.getRuntime().halt(0);
     }
 
-    /** Prints an answer on a line of its own, in one piece, since other threads log to the same stream. */
-    private static void printAnswer(String outcome, Object value) {
+    /** Prints a response on a line of its own, with a single write, since other threads log to the same stream. */
+    private static void printResponse(String outcome, Object value) {
         var line = ("\n@sdtd " + JSON.valueToTree(Collections.singletonMap(outcome, value)) + "\n").getBytes(UTF_8);
         synchronized (System.err) {
             System.out.write(line, 0, line.length);
@@ -100,8 +100,8 @@ abstract class JobAgent {
         }
     }
 
-    /** Does what a request asks for, and returns its result; null if it has none. */
-    private Object answerRequest(JsonNode request) throws Exception {
+    /** Executes a request, and returns its result; null if it has none. */
+    private Object handleRequest(JsonNode request) throws Exception {
         var run = new JobRun(request.path("job").asText(), request.path("run"));
         var record = new Path(run.folder, "record.json");
         switch (request.path("do").asText()) {
@@ -121,7 +121,7 @@ abstract class JobAgent {
                 pruneFiles(run);
                 return null;
             case "check":
-                // Versions that are refused one after another must not add up.
+                // The files of rejected versions must not accumulate.
                 deleteFilesExcept(run, new JobRun(run.job, JSON.readTree(String.valueOf(storage.readText(record))).path("run")));
                 if (run.from != null && !storage.files.exists(new Path(run.from))) {
                     throw new Refusal(run.from + " does not exist");
@@ -136,7 +136,7 @@ abstract class JobAgent {
                 try {
                     submitRun(run);
                 } catch (IOException unknownOutcome) {
-                    // An error would mean that the engine refused it. Without an answer, the next deploy finds out.
+                    // An error would mean that the engine rejected the run. Without a response, the next deploy finds out.
                     System.err.println(unknownOutcome);
                     System.exit(1);
                 }
@@ -158,7 +158,7 @@ abstract class JobAgent {
         }
     }
 
-    /** Appends a part to the upload of a job's file. An empty part gives the file its name. */
+    /** Appends a part to the upload of a job's file. An empty part ends the upload, and renames it to the file. */
     private void storePart(Path file, byte[] part) throws IOException {
         var partial = file.suffix(".part-" + ProcessHandle.current().pid());
         if (upload == null) {
@@ -231,13 +231,13 @@ abstract class JobAgent {
         return takeLastLines(new ArrayList<>(lines), 20);
     }
 
-    /** Returns up to `count` last lines, as far as they fit into an answer. Very long lines are cut. */
+    /** Returns up to `count` last lines, as far as they fit into a response. Very long lines are cut. */
     private static List<String> takeLastLines(List<String> lines, int count) {
         var last = new LinkedList<String>();
         for (int index = lines.size() - 1, bytes = 0; index >= 0 && last.size() < count; index--) {
             var line = lines.get(index).replaceFirst("^(.{600}).+", "$1 ...");
             bytes += JSON.valueToTree(line).toString().getBytes(UTF_8).length + 1;
-            if (bytes > ANSWER_BYTES) {
+            if (bytes > MAX_RESPONSE_BYTES) {
                 break;
             }
             last.addFirst(line);
@@ -261,7 +261,7 @@ abstract class JobAgent {
         return bytes.toByteArray();
     }
 
-    /** Prepares an HTTP request, whose answer may take this many seconds. */
+    /** Prepares an HTTP request, with a response timeout in seconds. */
     static HttpURLConnection openRequest(String method, String url, int seconds) throws IOException {
         var connection = (HttpURLConnection) new URL(url).openConnection();
         connection.setRequestMethod(method);

@@ -9,15 +9,15 @@ import java.util.Arrays;
 import java.util.concurrent.*;
 
 /**
- * Runs an engine's main class, and beside it answers monitors with the states of the jobs (docs/design/jobs.md). A process of
- * its own would cost each host 100 MB. It asks the engine only while somebody asks it.
+ * Runs an engine's main class, and in the same JVM serves the jobs' states to monitors (docs/design/jobs.md). A process of
+ * its own would cost each host 100 MB. The engine is only polled while monitors send requests.
  *
  * <p>Arguments: AGENT_CLASS ADDRESS PORT MAIN_CLASS ARGUMENT…
  */
 public final class JobReporter {
     private static final long REFRESH_AFTER_MS = 4_000;
     private static final long MAX_AGE_MS = 30_000;
-    /** How long a request waits for a new report. The storage may not answer for minutes. */
+    /** How long a request waits for a new report. The storage may block for minutes. */
     private static final long MAX_WAIT_MS = 2_000;
 
     private final String agentClass;
@@ -41,7 +41,7 @@ public final class JobReporter {
         }
     }
 
-    /** Answers each line with a line of JSON; with an empty one while the states are unknown. */
+    /** Responds to each request with a line of JSON, or with an empty line while the states are unknown. */
     private void serve(ServerSocket server) {
         while (true) {
             try (var client = server.accept()) {
@@ -63,7 +63,7 @@ public final class JobReporter {
         try {
             refresh.get(MAX_WAIT_MS, TimeUnit.MILLISECONDS);
         } catch (ExecutionException | InterruptedException | TimeoutException unknown) {
-            // The last report serves until it is too old. `sdtd jobs list` shows the cause.
+            // The last report is served until it is too old. `sdtd jobs list` shows the cause.
         }
         return System.currentTimeMillis() - reportedMs < MAX_AGE_MS ? report : "";
     }

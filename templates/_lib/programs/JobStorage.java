@@ -23,7 +23,7 @@ final class JobStorage {
         // The shared instance can be closed by a user's program.
         files = FileSystem.newInstance(new Configuration());
         if (isLocal()) {
-            // A checksum is a second file there, and two files can't be replaced at once.
+            // On a local disk the checksum is a second file, and two files can't be replaced atomically.
             files.setWriteChecksum(false);
             files.setVerifyChecksum(false);
         }
@@ -58,7 +58,7 @@ final class JobStorage {
         replaceFile(partial, file);
     }
 
-    /** Gives a file another name atomically, also if that exists. */
+    /** Renames a file atomically, and overwrites the target if it exists. */
     void replaceFile(Path from, Path to) throws IOException {
         if (files instanceof DistributedFileSystem) {
             ((DistributedFileSystem) files).rename(from, to, Options.Rename.OVERWRITE);

@@ -4,8 +4,8 @@
 
 backup.py dump | count | stage | swap | discard | rewind TIME
 
-The dump is a tar file. The app goes on meanwhile, so an SQLite database is copied by SQLite, as it was at one moment.
-A file that equals its namesake in the folder `samples` is left out, since the service writes it by itself.
+The dump is a tar file. The app keeps running, so an SQLite database is copied by SQLite, as a consistent snapshot.
+A file that equals the file of the same name in the folder `samples` is left out, since the service writes it by itself.
 
 The launcher notes each version of a one-time job that has run by a marker `done-VERSION`. A dump has their times, and
 `rewind` deletes those that are newer than a backup: its restore has undone what that run did to a database.
@@ -34,19 +34,19 @@ from typing import BinaryIO
 from backup_report import RecordSum, report
 
 SQLITE_HEADER = b"SQLite format 3\0"
-# Of renameat2(2).
+# Constants of renameat2(2).
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
 # The global pax header with the markers' times, and the file that has them between `stage` and `swap`.
 RUNS_HEADER, STAGED_RUNS = "SDTD.runs", "staged-runs.json"
 
 
 def warn(text: str) -> None:
-    """Tells sdtd of something that the dump leaves out."""
+    """Warns sdtd of something that the dump leaves out."""
     report("warning", ascii(text)[1:-1])
 
 
 def report_failure(path: str, outcome: str, error: OSError) -> None:
-    """Tells sdtd of a file or folder that the dump should have had."""
+    """Reports a file or folder that could not be dumped."""
     report("failed", ascii(f"{path} {outcome}: {error.strerror}")[1:-1])
 
 
@@ -58,7 +58,7 @@ class FixedSizeReader:
         self.error: OSError | None = None
 
     def read(self, size: int = 0, /) -> bytes:
-        """Gives zeros after an error, since the archive has the file's size already."""
+        """Pads with zeros after an error, since the tar header with the file's size is written already."""
         chunk = b""
         try:
             chunk = b"" if self.error else self.file.read(size)
@@ -70,7 +70,7 @@ class FixedSizeReader:
 
 
 def is_database(path: str) -> bool:
-    """Whether a path is a file of SQLite."""
+    """Whether a path is an SQLite database."""
     if os.path.islink(path) or not os.path.isfile(path) or not os.access(path, os.R_OK):
         return False
     with open(path, "rb") as file:
@@ -109,7 +109,7 @@ def add_database(archive: tarfile.TarFile, path: str, entry: tarfile.TarInfo, co
     with tempfile.NamedTemporaryFile() as copy:
         source = sqlite3.connect("file:%s?mode=rw" % urllib.parse.quote(os.fsencode(path)), uri=True, timeout=60)
         with contextlib.closing(source), contextlib.closing(sqlite3.connect(copy.name)) as target:
-            # A copy would wait for ever for a lock that this gives up.
+            # On a locked database this query times out, whereas `backup` would wait forever.
             source.execute("select count(*) from sqlite_master").fetchall()
             source.backup(target)
         entry.size = os.path.getsize(copy.name)
@@ -121,8 +121,8 @@ def add_database(archive: tarfile.TarFile, path: str, entry: tarfile.TarInfo, co
         archive.addfile(entry, copy)
 
 
-def warn_of_lost_traits(path: str, name: str, status: os.stat_result) -> None:
-    """Tells sdtd what a file will not have after a restore."""
+def warn_of_lost_attributes(path: str, name: str, status: os.stat_result) -> None:
+    """Warns of the attributes that a file will lose in a restore."""
     if stat.S_ISREG(status.st_mode) and status.st_nlink > 1:
         warn(f"{name} is a hard link, and comes back as a copy")
     if stat.S_ISREG(status.st_mode) and status.st_size > 2 * 512 * status.st_blocks + (16 << 20):
@@ -144,7 +144,7 @@ def add_path(archive: tarfile.TarFile, root: str, path: str) -> bytes | None:
     elif not stat.S_ISREG(before.st_mode):
         return None  # a socket or a pipe has no data
     if not entry.issym():
-        warn_of_lost_traits(path, entry.name, before)
+        warn_of_lost_attributes(path, entry.name, before)
     content_hash = hashlib.sha256(ascii((entry.name, entry.type, entry.mode, entry.linkname)).encode())
 
     if not entry.isfile():
@@ -181,7 +181,7 @@ def dump(root: str, output: BinaryIO, runs: dict[str, float] | None = None, samp
             except FileNotFoundError:
                 continue  # the app has deleted it meanwhile
             except OSError as error:
-                # An error without a path is one of the output.
+                # An error without a path comes from writing the output.
                 if error.filename is None:
                     raise
                 report_failure(path, "can't be read", error)
@@ -216,7 +216,7 @@ def stage(folder: str, source: BinaryIO) -> dict[str, float]:
 
 
 def swap(folder: str) -> None:
-    """Exchanges the staged folder and the app's, in one step."""
+    """Atomically exchanges the staged folder and the app's folder."""
     os.sync()
     library = ctypes.CDLL(None, use_errno=True)
     if library.renameat2(AT_FDCWD, os.fsencode(staged_path(folder)), AT_FDCWD, os.fsencode(folder), RENAME_EXCHANGE) != 0:

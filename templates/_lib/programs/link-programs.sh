@@ -1,5 +1,5 @@
 #!/bin/sh
-# Compiles the programs beside this file, and points a link at their classes: link-programs.sh LINK
+# Compiles the programs beside this file, and points a symlink at their classes: link-programs.sh LINK
 link=$1
 # shellcheck source=/dev/null # rendered beside it
 SDTD_INSTANCE=starting . "${0%/*}/run.sh"

@@ -44,7 +44,7 @@ def test_an_open_database_is_saved_with_the_commits_of_its_journal(tmp_path: Pat
         assert copy.execute("select n from t").fetchall() == [(7,)]
 
 
-def test_an_unreadable_file_is_named_and_does_not_cost_the_others(
+def test_unreadable_file_is_reported_and_the_dump_continues(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ["bad", "good"]:
@@ -61,7 +61,7 @@ def test_an_unreadable_file_is_named_and_does_not_cost_the_others(
     assert failure == f"@failed {tmp_path}/bad can't be read: Input/output error" and count.startswith("@count 1:")
 
 
-def test_only_runs_after_a_backup_are_forgotten_also_on_a_new_host(tmp_path: Path) -> None:
+def test_rewind_deletes_only_markers_newer_than_the_backup_even_on_a_new_host(tmp_path: Path) -> None:
     files = tmp_path / "files"
     files.mkdir()
     output = io.BytesIO()

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Whether this server sees all servers of the ring as up, and none that joins or leaves: exit 0 yes, 1 not yet.
+# Whether this server sees every server of the ring as up, and none as joining or leaving: exit 0 yes, 1 not yet.
 status=$(sh "$SDTD_CONFIG/nodetool.sh" status 2>&1) || {
     printf '%s\n' "$status" | grep -m 1 -e '^error: ' -e '^nodetool: '
     exit 1

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Dumps, restores or counts the users' data, for `sdtd backup` and `sdtd restore`.
 case $1 in
-    # The hook of a restore that was interrupted may still be loading.
+    # Take a lock: the hook of an interrupted restore may still be loading data.
     stage | restore | discard) exec 9>"$SDTD_DATA/restore.lock" && flock 9 || exit 2 ;;
 esac
 exec sh "$SDTD_CONFIG/java.sh" CassandraBackup "$1"

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Whether the server knows of no damaged data: exit 0 if so, 2 if it does, 1 if it can't be asked.
+# Checks for corrupt SSTables and broken indexes: exit 0 if there are none, 2 if there are, 1 if the server can't be queried.
 
-# Only the log keeps that the server has found an SSTable corrupt. The fault lasts as long as the file.
+# Cassandra reports a corrupt SSTable only in its log. The log entry counts for as long as that SSTable exists.
 log=$(sed -n 's:.*<file>\(.*\)</file>.*:\1:p' "$SDTD_CONFIG/logback.xml")
 corrupt=$(grep -s -h -F 'CorruptSSTableException: Corrupted: ' "$log" "$log.1" | sed 's/.*Corrupted: //' | sort -u |
     while IFS= read -r file; do
-        [ ! -e "$file" ] || printf '%s\n' "$file"
+        if [ -e "$file" ]; then printf '%s\n' "$file"; fi
     done | head -n 1)
 if [ -n "$corrupt" ]; then
     table=$(printf '%s\n' "$corrupt" | sed 's:.*/\([^/]*\)/\([^/]*\)-[0-9a-f]*/[^/]*$:\1.\2:')

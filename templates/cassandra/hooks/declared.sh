@@ -1,5 +1,5 @@
 #!/bin/sh
-# Whether each of the inventory's `keyspaces:` exists with its replicas: exit 0 if so, 2 if not, 1 if the server can't be asked.
+# Whether each of the inventory's `keyspaces:` exists with its replication factor: exit 0 if so, 2 if not, 1 if the query fails.
 present=$(sh "${0%/*}/replicas.sh") || exit 1
 awk -F '"' '/: \{$/ { name = $2 } $2 == "replicas" { gsub(/[^0-9]/, "", $3); print name, $3 }' "$SDTD_CONFIG/keyspaces.json" |
     while read -r keyspace replicas; do

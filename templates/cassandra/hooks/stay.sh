@@ -1,7 +1,7 @@
 #!/bin/sh
-# Runs after each start. A server that began to leave (hooks/leave.sh) can only stay if it is still a member of the ring.
+# Runs after each start. After an interrupted decommissioning (hooks/leave.sh), the server can only stay if it is still in the ring.
 [ -e "$SDTD_DATA/leaving" ] || exit 0
-# It may have started only a moment ago.
+# Poll, since the server may still be starting.
 for _ in $(seq 60); do
     if sh "${0%/*}/state.sh" >/dev/null; then
         rm -f "$SDTD_DATA/leaving"

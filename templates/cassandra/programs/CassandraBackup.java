@@ -14,12 +14,12 @@ import org.apache.cassandra.schema.SchemaConstants;
 /**
  * The backup hook for the users' keyspaces: CassandraBackup dump|count|stage|count-staged|discard|restore
  *
- * <p>It works on SSTables, not through CQL: that can't read all that a server keeps, such as a row's own time to live, and large rows
+ * <p>It works on SSTables, not through CQL: CQL can't read all that a server stores, such as a row's own TTL, and large rows
  * would fill the server's heap.
  */
 public final class CassandraBackup {
     private static final String CHECK_KEYSPACE = "sdtd_check";
-    /** The beginning of the names of the keyspaces in which a restore is tried. A number follows, since names are short. */
+    /** The prefix of the keyspaces in which a restore is rehearsed. A number follows, since the length of names is limited. */
     private static final String STAGED = "sdtd_staged_";
     /** The table in each such keyspace whose comment is the name that the keyspace has in the dump. */
     private static final String ORIGIN = "sdtd_origin";
@@ -33,7 +33,7 @@ public final class CassandraBackup {
     }
 
     public static void main(String[] arguments) {
-        // Nothing else may get into the dump.
+        // Standard output carries the dump, so all other output goes to standard error.
         System.setOut(System.err);
         LocalServer.run(server -> {
             initializeLibrary();

@@ -3,7 +3,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.regex.Pattern;
 
-/** Splits CQL into statements, since a server takes only one at a time. */
+/** Splits CQL into statements, since a server accepts only one at a time. */
 final class CqlScript {
     private static final Pattern TOKEN = Pattern.compile(
             "(?<comment>(?:--|//)[^\\n]*|/\\*.*?\\*/|\\uFEFF)|'[^']*+'|\"[^\"]*+\"|\\$\\$.*?\\$\\$|.", Pattern.DOTALL);

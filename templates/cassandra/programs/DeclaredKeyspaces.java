@@ -17,7 +17,7 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * Gives the cluster the inventory's {@code keyspaces:}. It runs on all servers at once.
+ * Applies the inventory's {@code keyspaces:} to the cluster. It runs on all servers concurrently.
  *
  * <p>Only the first server changes the schema, since concurrent changes of a table conflict. Each server then repairs its own
  * primary ranges, which copies the rows to new replicas: a server can't repair ranges that it does not replicate.
@@ -30,9 +30,9 @@ public final class DeclaredKeyspaces {
     private final LocalServer server;
     private final String keyspace;
     private final int replicas;
-    /** Exists until the keyspace's {@code init} has run, and has a hash of each statement that is done. */
+    /** A file that exists until the keyspace's {@code init} has run, with a hash of each statement that is done. */
     private final Path progress;
-    /** Has the number of replicas for which this server has repaired its ranges. */
+    /** A file with the replication factor for which this server has repaired its ranges. */
     private final Path repaired;
 
     private DeclaredKeyspaces(LocalServer server, String keyspace) {
@@ -49,7 +49,7 @@ public final class DeclaredKeyspaces {
             var keyspaces = new ArrayList<DeclaredKeyspaces>();
             server.declaredKeyspaces.fieldNames().forEachRemaining(name -> keyspaces.add(new DeclaredKeyspaces(server, name)));
 
-            // The others wait for the keyspaces and their replicas, so what takes long comes afterwards.
+            // The other servers wait for the keyspaces and their replication factors, so the slow steps come afterwards.
             if (Files.readString(server.config.resolve("earlier-members")).isBlank()) {
                 for (var keyspace : keyspaces) {
                     keyspace.createOrRaise();
@@ -84,7 +84,7 @@ public final class DeclaredKeyspaces {
         }
     }
 
-    /** The replicas that stay may have missed writes, so they are repaired first. */
+    /** Lowers the replication factor. The remaining replicas may have missed writes, so they are repaired first. */
     private void lower() throws InterruptedException {
         if (countReplicas() > replicas) {
             repair(false);
@@ -113,7 +113,7 @@ public final class DeclaredKeyspaces {
             try {
                 server.session.execute(statement.text);
             } catch (DriverException error) {
-                // Such a file often creates its keyspace. And the last statement of an interrupted run may be done, but not recorded.
+                // An init script often creates its keyspace. And the last statement of an interrupted run may be done, but not recorded.
                 boolean isDone = error instanceof AlreadyExistsException && (isResumed || !((AlreadyExistsException) error).wasTableCreation());
                 if (!isDone) {
                     throw new Refusal(String.format("`init` of the keyspace %s fails in line %d: %s",
@@ -143,7 +143,7 @@ public final class DeclaredKeyspaces {
         }
     }
 
-    /** A repair fails if the first server creates a table meanwhile, so it is tried again. */
+    /** A repair fails if the first server creates a table meanwhile, so it is retried. */
     private void repair(boolean isPrimaryRangeOnly) throws InterruptedException {
         var options = Map.of("incremental", "false", "parallelism", "parallel", "primaryRange", Boolean.toString(isPrimaryRangeOnly));
         for (int attempt = 1; ; attempt++) {

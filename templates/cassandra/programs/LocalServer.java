@@ -16,7 +16,7 @@ import java.util.Map;
 import java.util.stream.Collectors;
 import org.apache.cassandra.tools.NodeProbe;
 
-/** The server on this host, by CQL and JMX, with what the hook's environment and the inventory say of it. */
+/** CQL and JMX connections to the server on this host, with its settings from the hook's environment and the inventory. */
 final class LocalServer {
     static final ObjectMapper JSON = new ObjectMapper();
 

@@ -83,7 +83,7 @@ final class SnapshotDump {
                     readTable(client, table, isCounted, dump).report(name);
                 } catch (Exception | Error error) {
                     System.err.println("@failed the table " + name + " can't be read on " + System.getenv("SDTD_HOST") + ": " + DumpStream.summarize(error));
-                    // An unreadable table must not pass for an empty one, which a restore would replace unasked.
+                    // An unreadable table must not be reported as empty, or a restore would replace it without confirmation.
                     if (dump == null) {
                         System.err.println("@count 1 " + name);
                     }

@@ -29,7 +29,7 @@ import org.apache.cassandra.io.util.File;
  * row once, and not once from each old replica.
  */
 final class SnapshotLoader {
-    /** What a restore leaves free on the disk: a server stops when it can't write its commit log. */
+    /** The disk space that a restore leaves free: a server stops when it can't write its commit log. */
     private static final long MIN_FREE_BYTES = 512L << 20;
 
     private final LocalServer server;
@@ -170,7 +170,7 @@ final class SnapshotLoader {
         }
     }
 
-    /** The inventory counts more than the dump, and no server has two replicas. */
+    /** The inventory's replication factor overrides the dump's, and the number of servers limits it. */
     private int chooseReplicas(String keyspace, SavedSchema schema) {
         int saved = SavedSchema.countReplicas(schema.replication);
         int replicas = Math.min(server.declaredKeyspaces.path(keyspace).path("replicas").asInt(saved), server.countServers());

@@ -42,7 +42,7 @@ final class TableFiles implements AutoCloseable {
     private final TableMetadataRef metadata;
     private final List<Map.Entry<SSTableReader, Collection<Range<Token>>>> sstables = new ArrayList<>();
 
-    /** The number of live rows, how many of them have a time to live, and the sum of the hashes of all that has none. */
+    /** The number of live rows, how many of them have a TTL, and the sum of the hashes of all data without a TTL. */
     static final class Summary {
         long rows;
         long expiringRows;

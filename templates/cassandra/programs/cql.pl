@@ -1,7 +1,7 @@
 #!/usr/bin/perl
 # Written by sdtd; it is overwritten by the next deploy. Runs CQL statements for the hooks, and prints the rows:
 #   cql.pl "HOST HOST…" CONSISTENCY STATEMENT…
-# It asks the first host that answers, at the port $SDTD_PORT_CQL. A client in Java would need seconds to start.
+# It uses the first host that responds, at the port $SDTD_PORT_CQL. A client in Java would need seconds to start.
 # The protocol: doc/native_protocol_v4.spec in Cassandra's sources.
 use strict;
 use warnings;
@@ -18,19 +18,19 @@ sub read_bytes {
     return $bytes;
 }
 
-# Sends a request, and returns the body of the answer.
+# Sends a request, and returns the body of the response.
 sub request {
     my ($opcode, $body) = @_;
     print {$server} pack 'C C n C N/a*', 4, 0, 0, $opcode, $body;
-    my (undef, $flags, undef, $answer_opcode, $length) = unpack 'C C n C N', read_bytes(9);
-    my $answer = read_bytes($length);
-    $answer = (unpack 'n/(n/a) a*', $answer)[-1] if $flags & 8;    # without the warnings
-    die +(unpack 'N n/a', $answer)[1], "\n" if $answer_opcode == 0;
-    $needs_login = 1 if $answer_opcode == 3;
-    return $answer;
+    my (undef, $flags, undef, $response_opcode, $length) = unpack 'C C n C N', read_bytes(9);
+    my $response = read_bytes($length);
+    $response = (unpack 'n/(n/a) a*', $response)[-1] if $flags & 8;    # skip the warnings
+    die +(unpack 'N n/a', $response)[1], "\n" if $response_opcode == 0;    # ERROR
+    $needs_login = 1 if $response_opcode == 3;    # AUTHENTICATE
+    return $response;
 }
 
-# Runs a statement. Returns its rows, which must be of texts, with tabs between the columns.
+# Runs a statement. Returns its rows with tabs between the columns, which must all be of type text.
 sub query {
     my ($statement, $level) = @_;
     alarm 30;
@@ -64,9 +64,9 @@ sub connect_as {
     return 1;
 }
 
-# Every Cassandra begins with the login `cassandra`, whose password is known. It is replaced here, so no server counts as
-# ready before that.
-sub log_in {
+# A new cluster has the default role `cassandra`, with a well-known password. It is replaced by `admin` here, so no server
+# counts as ready while the default role still works.
+sub authenticate {
     my ($host) = @_;
     open my $file, '<', $0 =~ s/[^\/]*\z/password/r or die "the password can't be read: $!\n";
     chomp(my $password = <$file>);
@@ -78,7 +78,7 @@ sub log_in {
     }
     return 1 if !$needs_login || !grep { /true/ } query("select json can_login from system_auth.roles where role = 'cassandra'");
 
-    # A cluster that began with one server has one replica of the logins. Writing them again gives them to the new ones.
+    # A cluster that began with one server has one replica of the roles. Rewriting the rows copies them to the new replicas.
     my @roles = query("select json * from system_auth.roles where role = 'admin'");
     query("alter keyspace system_auth with replication = {'class': 'SimpleStrategy', 'replication_factor': 3}");
     query('insert into system_auth.roles json ' . literal($_)) for @roles;
@@ -88,7 +88,7 @@ sub log_in {
 
 $SIG{ALRM} = sub { die "there is no answer\n" };
 for my $host (split ' ', $hosts) {
-    last if eval { log_in($host) };
+    last if eval { authenticate($host) };
     undef $server;
 }
 $server or die "no server accepts clients: $hosts: $@";

@@ -1,3 +1,3 @@
 #!/bin/sh
-# Answers sdtd's requests about connectors.
+# Handles sdtd's requests about connectors.
 exec sh "$SDTD_CONFIG/java.sh" -Xmx48m -XX:TieredStopAtLevel=1 ConnectorAgent

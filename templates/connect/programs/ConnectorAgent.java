@@ -16,11 +16,11 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
 /**
- * Answers sdtd's requests about connectors (docs/design/connectors.md) through the REST port of this host's worker.
+ * Handles sdtd's requests about connectors (docs/design/connectors.md) through the REST port of this host's worker.
  *
  * 1. Settings are validated before the running connector is touched.
- * 2. That one is stopped before it gets them. So no state that is seen afterwards is from the earlier settings.
- * 3. If it fails with them, it gets the earlier ones back.
+ * 2. The connector is stopped before it gets the new settings. So no state that is seen afterwards is from the old settings.
+ * 3. If the connector fails with the new settings, the old settings are restored.
  */
 public final class ConnectorAgent {
     private static final ObjectMapper JSON = new ObjectMapper();
@@ -28,7 +28,7 @@ public final class ConnectorAgent {
     private static final String OWN_HOST = SETTINGS.getProperty("rest.advertised.host.name");
     /** How long each step may take, before --patience multiplies it. */
     private static final long STEP_MS = 90_000;
-    /** For how long a connector must work. Many plugins only fail at their first poll. */
+    /** How long a connector must run to count as working. Many plugins only fail at their first poll. */
     private static final long STABLE_MS = 3000;
     private static final String CORRECT_IT = "correct the connector in the inventory, and deploy again";
     private static final String TRY_AGAIN = "see `sdtd status` and `sdtd logs --only connect`, and deploy again";
@@ -58,7 +58,7 @@ public final class ConnectorAgent {
             System.out.println("the worker on " + OWN_HOST + " is not healthy");
             System.exit(1);
         }
-        printAnswer("Ok", null);
+        printResponse("Ok", null);
 
         var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         for (String line; (line = input.readLine()) != null; ) {
@@ -66,18 +66,18 @@ public final class ConnectorAgent {
             stepMs = STEP_MS * request.path("patience").asInt(1);
             try {
                 if (request.path("do").asText().equals("put")) {
-                    printAnswer("Ok", putConnector(request.path("name").asText(), (ObjectNode) request.get("config")));
+                    printResponse("Ok", putConnector(request.path("name").asText(), (ObjectNode) request.get("config")));
                 } else {
                     removeOthers(request.path("names"));
-                    printAnswer("Ok", null);
+                    printResponse("Ok", null);
                 }
             } catch (Refusal refusal) {
-                printAnswer("Err", List.of(HostValues.SECRETS.mask(refusal.getMessage()), refusal.help));
+                printResponse("Err", List.of(HostValues.SECRETS.mask(refusal.getMessage()), refusal.help));
             }
         }
     }
 
-    private static void printAnswer(String outcome, Object value) {
+    private static void printResponse(String outcome, Object value) {
         var line = ("\n@sdtd " + JSON.valueToTree(Collections.singletonMap(outcome, value)) + "\n").getBytes(UTF_8);
         System.out.write(line, 0, line.length);
         System.out.flush();
@@ -123,7 +123,7 @@ public final class ConnectorAgent {
         var wanted = config.path("connector.class").asText();
         var classes = new TreeSet<String>();
         call("GET", "/connector-plugins", null).forEach(plugin -> classes.add(plugin.path("class").asText()));
-        // Connect also takes a class without its package, and without `Connector`.
+        // Connect also accepts a class name without its package, and without `Connector`.
         if (classes.stream().noneMatch(name -> ("." + name).endsWith("." + wanted) || ("." + name).endsWith("." + wanted + "Connector"))) {
             throw new Refusal("the workers have no class `" + wanted + "`; they have " + String.join(", ", classes),
                 help + "; `plugins:` of connect adds more classes");
@@ -173,7 +173,7 @@ public final class ConnectorAgent {
             sinceMs = state.equals(earlier) ? sinceMs : nowMs;
             earlier = state;
 
-            // What it waits for may be starting too, such as an app of the same deploy.
+            // The connector's target may be starting too, such as an app of the same deploy.
             long neededMs = state.equals("retrying") ? stepMs / 9 : STABLE_MS;
             if (state.equals("failed") || nowMs > endMs || !state.equals("unassigned") && nowMs - sinceMs >= neededMs) {
                 return worst;
@@ -207,7 +207,7 @@ public final class ConnectorAgent {
             .thenComparing(one -> one.path("detail").asText().isEmpty()));
     }
 
-    /** Returns the worker's answer; a missing node for status 404. While the workers rebalance, it asks again. */
+    /** Returns the worker's response; a missing node for status 404. Retries while the workers rebalance. */
     private static JsonNode call(String method, String path, JsonNode body) throws Exception {
         var cause = "";
         for (long endMs = System.currentTimeMillis() + stepMs; System.currentTimeMillis() < endMs; Thread.sleep(1000)) {

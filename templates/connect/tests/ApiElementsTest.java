@@ -60,7 +60,7 @@ class ApiElementsTest {
     }
 
     @Test
-    void anOversizedElementDoesNotCostThoseBehindIt() throws Exception {
+    void anOversizedElementDoesNotDropLaterElements() throws Exception {
         var batch = split(new ApiElements("", List.of("id"), false, 20), "[{'id': 1, 'text': 'far too long for it'}, {'id': 2}]");
         assertEquals(List.of("2"), keysOf(batch));
         assertTrue(batch.rejection.startsWith("element 1 "), batch.rejection);

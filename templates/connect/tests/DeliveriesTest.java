@@ -12,7 +12,7 @@ class DeliveriesTest {
     }
 
     @Test
-    void aTaskRunsOnlyOnceAllMessagesOfAnAnswerAreAcknowledged() {
+    void aTaskRunsOnlyOnceAllMessagesOfAResponseAreAcknowledged() {
         deliveries.noteSent(nowMs, 2, "");
         deliveries.noteOutcome(nowMs, Deliveries.Outcome.ACKNOWLEDGED);
         assertEquals("unassigned", state());
@@ -21,7 +21,7 @@ class DeliveriesTest {
     }
 
     @Test
-    void anOldUnacknowledgedMessageIsNotHiddenByNewerAnswers() {
+    void anOldUnacknowledgedMessageIsNotHiddenByNewerResponses() {
         deliveries.noteSent(nowMs - 60_000, 1, "");
         deliveries.noteSent(nowMs, 1, "");
         deliveries.noteOutcome(nowMs, Deliveries.Outcome.ACKNOWLEDGED);

@@ -132,7 +132,7 @@ class PartitionProgressTest {
                     pipeline.truncateLog(Math.max(0, pipeline.log.size() - random.nextInt(15)));
                 }
             }
-            // An idle task has no reason to look.
+            // Append more messages, since an idle task does not check its progress.
             pipeline.append(200);
             pipeline.catchUp();
             pipeline.assertEveryMessageHasARow("seed " + seed);

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Flink does not sync all files of its jobs, and after a power cut it can't go on from an empty one.
+# Makes writes to the job storage synchronous. Flink does not fsync all files of its jobs, and can't recover from a file
+# that a power cut has left empty.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 storage=${JOB_STORAGE#file://}

@@ -26,7 +26,7 @@ public final class FlinkAgent extends JobAgent {
     /** How long a job with input may read nothing before it counts as stalled. Flink's rates cover a minute. */
     private static final long STALLED_AFTER_MS = 70_000;
 
-    /** The URL of the JobManager that answered last; a standby forwards requests to the leader. */
+    /** The URL of the JobManager that responded last; a standby forwards requests to the leader. */
     private String jobManager;
 
     FlinkAgent() throws IOException {
@@ -47,7 +47,7 @@ public final class FlinkAgent extends JobAgent {
         }
     }
 
-    /** Submits each run again that a JobManager without ZooKeeper has forgotten, from its last checkpoint. */
+    /** Resubmits each run that a JobManager without ZooKeeper has forgotten, from its last checkpoint. */
     private void resumeJobs() throws Exception {
         var records = storage.findFiles(root + "/*/record.json");
         for (int attempt = 0; records.length > 0 && jobManager == null; attempt++) {
@@ -121,7 +121,7 @@ public final class FlinkAgent extends JobAgent {
             return run.mainClass;
         }
         try (var jar = new JarInputStream(storage.files.open(run.file))) {
-            // Flink prefers the first of these.
+            // Flink prefers the first of these manifest attributes.
             for (var attribute : List.of("program-class", "Main-Class")) {
                 var name = jar.getManifest() == null ? null : jar.getManifest().getMainAttributes().getValue(attribute);
                 if (name != null) {
@@ -263,10 +263,10 @@ public final class FlinkAgent extends JobAgent {
         return files.length == 0 ? readArchivedResult(run) : JSON.readTree(storage.readText(files[0].getPath())).path("result");
     }
 
-    /** Returns the same from the archive, which has the last answers of the API about a job. */
+    /** Returns a run's result from Flink's archive, which has the last API responses about each job. */
     private JsonNode readArchivedResult(JobRun run) throws IOException {
         var result = JSON.createObjectNode();
-        // Later versions of Flink sort them by cluster and application.
+        // Later versions of Flink group the archive's files by cluster and application.
         var files = new ArrayList<>(List.of(storage.findFiles(storageUrl + "/archive/" + run.id)));
         files.addAll(List.of(storage.findFiles(storageUrl + "/archive/*/applications/*/jobs/" + run.id)));
         for (var file : files) {
@@ -404,7 +404,7 @@ public final class FlinkAgent extends JobAgent {
         return new ByteArrayInputStream(buildJar(Map.of("job.sql", script.getBytes(UTF_8))));
     }
 
-    /** Uploads a jar, lets the JobManager `plan` or `run` it, deletes it again, and returns the answer. */
+    /** Uploads a jar, lets the JobManager `plan` or `run` it, deletes it again, and returns the response. */
     private JsonNode callJar(InputStream jar, String action, Map<String, Object> request) throws IOException {
         var boundary = UUID.randomUUID().toString();
         var upload = openRequest("POST", findJobManager() + "/jars/upload", 120);
@@ -428,7 +428,7 @@ public final class FlinkAgent extends JobAgent {
         return readResponse(openRequest("GET", findJobManager() + path, 30));
     }
 
-    /** Sends a document to a path of the API, and returns the answer. */
+    /** Sends a document to a path of the API, and returns the response. */
     private JsonNode postJson(String path, Object body) throws IOException {
         var request = openRequest("POST", findJobManager() + path, 600);
         request.setRequestProperty("Content-Type", "application/json");
@@ -436,7 +436,7 @@ public final class FlinkAgent extends JobAgent {
         return readResponse(request);
     }
 
-    /** Returns the answer to a request, or a missing node for status 404; throws with Flink's text for other errors. */
+    /** Returns the response to a request, or a missing node for status 404; throws with Flink's text for other errors. */
     private JsonNode readResponse(HttpURLConnection request) throws IOException {
         try {
             if (request.getResponseCode() < 300) {

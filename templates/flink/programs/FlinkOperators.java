@@ -35,7 +35,7 @@ public final class FlinkOperators {
         try {
             main.invoke(null, (Object) Arrays.copyOfRange(arguments, 2, arguments.length));
         } catch (InvocationTargetException error) {
-            // That is how Flink ends a program once it has its plan.
+            // Flink aborts a program with this exception once it has the plan.
             if (error.getCause() instanceof ProgramAbortException) {
                 var graph = (StreamGraph) ((StreamPlanEnvironment) StreamExecutionEnvironment.getExecutionEnvironment()).getPipeline();
                 var file = new Path(arguments[0]);

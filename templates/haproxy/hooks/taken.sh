@@ -1,3 +1,3 @@
 #!/bin/sh
-# Whether it runs with its file as it is: 0 it does, 2 it refused it.
+# Whether HAProxy runs with the current configuration file: exit 0 if so, 2 if it rejected the file.
 exec /bin/sh "$SDTD_CONFIG/haproxy.sh" taken

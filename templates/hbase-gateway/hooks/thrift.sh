@@ -1,3 +1,3 @@
 #!/bin/sh
-# Whether a request by Thrift reaches HBase: exit 0 if so, 1 if not.
+# Whether a Thrift request reaches HBase: exit 0 if so, 1 if not.
 exec perl "$SDTD_CONFIG/list-tables.pl" "$SDTD_ADDRESS" "$SDTD_PORT_THRIFT"

@@ -3,7 +3,7 @@
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 case $1 in
-    # The hook of a restore that was interrupted may still be loading.
+    # Take a lock: the hook of an interrupted restore may still be loading data.
     stage | restore | discard) exec 9>"$DATA/restore.lock" && flock 9 || exit 2 ;;
 esac
 run_tool HbaseBackup "$1"

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Moves the regions of this server to the others before it is stopped. The balancer, which would bring them back, is
-# off meanwhile; what it was is noted first. Where they can't be moved it is put back at once: the server is not stopped.
+# Moves this server's regions to the other servers before it stops. The balancer would move them back, so its state is saved
+# and it is switched off until fill.sh runs. If the move fails, the server is not stopped, so the balancer is restored here.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 . "$SDTD_CONFIG/tools/balancer.sh"
@@ -9,14 +9,14 @@ if [ ! -s "$DATA/balancer-was" ]; then
     balancer >"$DATA/balancer-was.new" && sync "$DATA/balancer-was.new" &&
         mv "$DATA/balancer-was.new" "$DATA/balancer-was" && sync "$DATA" || exit 1
 fi
-end() {
+restore_balancer_on_failure() {
     code=$?
     trap '' INT TERM HUP
-    [ $code = 0 ] || balancer_back
+    if [ $code != 0 ]; then balancer_back; fi
     exit $code
 }
-trap end EXIT
-# One that takes too long is told to end; a shell that is killed runs no trap.
+trap restore_balancer_on_failure EXIT
+# A hook that times out gets a signal. Turn it into an exit, since a shell that dies of a signal skips the EXIT trap.
 trap 'exit 1' INT TERM HUP
 balancer off >/dev/null || exit 1
 run org.apache.hadoop.hbase.util.RegionMover -r "$ME:$SDTD_PORT_REGION" -o unload -f "$DATA/regions" -t 300 2>&1

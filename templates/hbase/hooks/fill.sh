@@ -1,6 +1,6 @@
 #!/bin/sh
-# Brings back the regions that this server had, and the balancer to what it was. One that was to leave and stays after
-# all is given regions again.
+# Runs after a start: moves this server's earlier regions back, and restores the balancer's state (see drain.sh). A server
+# that leave.sh has decommissioned, but that stays in the cluster, is recommissioned first.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 . "$SDTD_CONFIG/tools/balancer.sh"
@@ -14,5 +14,5 @@ if [ -s "$DATA/regions" ]; then
         run org.apache.hadoop.hbase.util.RegionMover -r "$ME:$SDTD_PORT_REGION" -o load -f "$DATA/regions" -t 300 2>&1 || code=1
 fi
 balancer_back || exit 1
-[ $code != 0 ] || rm -f "$DATA/regions"
+if [ $code = 0 ]; then rm -f "$DATA/regions"; fi
 exit $code

@@ -1,6 +1,4 @@
-// Written by sdtd: says whether the balancer is on, or switches it. `Balancer [on|off]` prints what it was;
-// `Balancer leaves HOST:PORT` marks a server that is to be given no regions any more, `Balancer stays HOST:PORT` one that is
-// to be given some again; `Balancer takes HOST:PORT` waits until the master gives one regions that was just started.
+// Written by sdtd; it is overwritten by the next deploy.
 
 import java.util.EnumSet;
 import java.util.List;
@@ -11,47 +9,59 @@ import org.apache.hadoop.hbase.ServerName;
 import org.apache.hadoop.hbase.client.Admin;
 import org.apache.hadoop.hbase.client.ConnectionFactory;
 
+/**
+ * Controls the assignment of regions, for the hooks that drain and fill a region server.
+ *
+ * <pre>
+ * Balancer [on|off]          switches the balancer, if a state is given, and prints its previous state
+ * Balancer leaves HOST:PORT  decommissions a server, so that it is assigned no more regions
+ * Balancer stays HOST:PORT   recommissions a server
+ * Balancer takes HOST:PORT   waits until the master can assign regions to a server that has just started
+ * </pre>
+ */
 public class Balancer {
-    public static void main(String[] words) throws Exception {
+    public static void main(String[] arguments) throws Exception {
         try (var connection = ConnectionFactory.createConnection(HBaseConfiguration.create());
                 var admin = connection.getAdmin()) {
-            if (words.length == 2 && words[0].equals("takes")) {
-                waits(admin, words[1]);
+            if (arguments.length == 2 && arguments[0].equals("takes")) {
+                waitForFirstReport(admin, arguments[1]);
                 return;
             }
-            if (words.length == 2) {
-                marks(admin, words[0].equals("leaves"), words[1]);
+            if (arguments.length == 2) {
+                setDecommissioned(admin, arguments[0].equals("leaves"), arguments[1]);
                 return;
             }
-            boolean was = words.length == 0 ? admin.isBalancerEnabled() : admin.balancerSwitch(words[0].equals("on"), true);
-            System.out.println(was ? "on" : "off");
+            boolean wasEnabled = arguments.length == 0 ? admin.isBalancerEnabled() : admin.balancerSwitch(arguments[0].equals("on"), true);
+            System.out.println(wasEnabled ? "on" : "off");
         }
     }
 
-    /** The master gives none to a server before its first report, some seconds after it has registered: what is moved
-     * to it before goes to any server, to its own too. */
-    static void waits(Admin admin, String at) throws Exception {
-        long until = System.currentTimeMillis() + 60_000;
+    /**
+     * The master assigns no regions to a server before that server's first report, some seconds after it has registered.
+     * A region that is moved there earlier goes to any server, possibly the one that it came from.
+     */
+    static void waitForFirstReport(Admin admin, String address) throws Exception {
+        long deadline = System.currentTimeMillis() + 60_000;
         while (admin.getClusterMetrics(EnumSet.of(Option.LIVE_SERVERS)).getLiveServerMetrics().entrySet().stream()
-                .noneMatch(one -> one.getKey().getAddress().toString().equals(at) && one.getValue().getLastReportTimestamp() > 0)) {
-            if (System.currentTimeMillis() > until) {
-                throw new Exception(at + " has not reported to the master");
+                .noneMatch(entry -> entry.getKey().getAddress().toString().equals(address) && entry.getValue().getLastReportTimestamp() > 0)) {
+            if (System.currentTimeMillis() > deadline) {
+                throw new Exception(address + " has not reported to the master");
             }
             Thread.sleep(200);
         }
         System.out.println("it takes");
     }
 
-    static void marks(Admin admin, boolean leaves, String at) throws Exception {
-        List<ServerName> all = admin.getRegionServers().stream()
-                .filter(one -> one.getAddress().toString().equals(at)).collect(Collectors.toList());
+    static void setDecommissioned(Admin admin, boolean leaves, String address) throws Exception {
+        List<ServerName> servers = admin.getRegionServers().stream()
+                .filter(server -> server.getAddress().toString().equals(address)).collect(Collectors.toList());
         if (leaves) {
-            admin.decommissionRegionServers(all, false);
+            admin.decommissionRegionServers(servers, false);
         } else {
-            for (ServerName one : all) {
-                admin.recommissionRegionServer(one, List.of());
+            for (ServerName server : servers) {
+                admin.recommissionRegionServer(server, List.of());
             }
         }
-        System.out.println(all.isEmpty() ? "it does not serve" : leaves ? "it leaves" : "it stays");
+        System.out.println(servers.isEmpty() ? "it does not serve" : leaves ? "it leaves" : "it stays");
     }
 }

@@ -54,7 +54,7 @@ public final class HbaseBackup {
     }
 
     public static void main(String[] arguments) {
-        // Nothing else may get into the dump.
+        // Standard output carries the dump, so all other output goes to standard error.
         System.setOut(System.err);
         int exitCode = 2;
         try {
@@ -91,7 +91,7 @@ public final class HbaseBackup {
 
     private void countCells() throws IOException {
         for (var name : admin.listTableNames()) {
-            // A table that is disabled can't be read, and must not pass for an empty one.
+            // A table that is disabled can't be read, and must not be reported as empty.
             long count = 1;
             if (admin.isTableEnabled(name)) {
                 count = 0;
@@ -129,7 +129,7 @@ public final class HbaseBackup {
         dump.finish();
     }
 
-    /** A snapshot fails if a region of the table splits or moves meanwhile, so it is tried again. */
+    /** A snapshot fails if a region of the table splits or moves meanwhile, so it is retried. */
     private TableSnapshot takeSnapshot(TableName table, String name) throws IOException, InterruptedException {
         for (int attempt = 1; ; attempt++) {
             try {
@@ -152,7 +152,7 @@ public final class HbaseBackup {
         }
     }
 
-    /** The time of a directory counts, since a snapshot that is being restored has the creation time of its backup. */
+    /** Age is judged by the directory's time, since a snapshot that is being restored has the creation time of its backup. */
     private void deleteLeftovers() throws IOException {
         var snapshots = new Path(SnapshotDescriptionUtils.getSnapshotsDir(root), SNAPSHOT_PREFIX + "*");
         for (var pattern : List.of(snapshots, new Path(scratch, "*"))) {
@@ -201,7 +201,7 @@ public final class HbaseBackup {
         if (!Arrays.asList(admin.listNamespaces()).contains(table.getNamespaceAsString())) {
             admin.createNamespace(NamespaceDescriptor.create(table.getNamespaceAsString()).build());
         }
-        // Before the snapshot's files are moved: the table's own go to the same archive.
+        // Delete the table before the snapshot's files are moved, since the table's own files go to the same archive.
         if (admin.tableExists(table)) {
             if (admin.isTableEnabled(table)) {
                 admin.disableTable(table);

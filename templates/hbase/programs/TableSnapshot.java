@@ -104,7 +104,7 @@ final class TableSnapshot {
         }
     }
 
-    /** Moves an unpacked snapshot below HBase's root. The manifest is first, since it keeps the master's cleaner from the HFiles. */
+    /** Moves an unpacked snapshot below HBase's root. The manifest is first, since it protects the HFiles from the master's cleaner. */
     void moveTo(Path hbaseRoot) throws IOException {
         var links = listFiles();
         var mobFiles = listMobFiles();

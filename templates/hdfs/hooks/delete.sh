@@ -1,5 +1,5 @@
 #!/bin/sh
-# Deletes the folders of a removed service. A NameNode that has just started is in safe mode, and is waited for.
+# Deletes the HDFS directories of a removed service. Retries while the NameNode is in safe mode, as it is after a start.
 while IFS= read -r path; do
     until output=$(sh "$SDTD_CONFIG/client/run.sh" hdfs dfs -rm -r -f -skipTrash "$path" 2>&1 </dev/null); do
         case $output in

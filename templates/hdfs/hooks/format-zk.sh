@@ -1,8 +1,11 @@
 #!/bin/sh
-# Makes the place in ZooKeeper where the failover controllers agree. One that is there already will do.
+# Creates the znode under which the failover controllers (ZKFC) elect the active NameNode. Idempotent.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/failover/format-zk.sh"
 format_zk
 code=$?
-[ $code = 2 ] && echo "it is there already" && exit 0
+if [ $code = 2 ]; then
+    echo "it is there already"
+    exit 0
+fi
 exit $code

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Whether no NameNode is at work: 0 none is, 1 one is.
-told=$(sh "$SDTD_CONFIG/client/run.sh" hdfs haadmin -getAllServiceState 2>&1)
-printf '%s\n' "$told" | tail -n 1
-! printf '%s\n' "$told" | grep -q '[[:space:]]active[[:space:]]*$'
+# Exits with 0 if no NameNode is active, and with 1 otherwise.
+states=$(sh "$SDTD_CONFIG/client/run.sh" hdfs haadmin -getAllServiceState 2>&1)
+printf '%s\n' "$states" | tail -n 1
+! printf '%s\n' "$states" | grep -q '[[:space:]]active[[:space:]]*$'

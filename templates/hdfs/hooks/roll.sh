@@ -1,16 +1,16 @@
 #!/bin/sh
-# Has the NameNode at work begin a new segment of its journal: a JournalNode that was restarted takes part only from there
-# on, and a NameNode that wrote nothing meanwhile does not know of it. Where none is at work, none can lose its journal.
+# Rolls the active NameNode's edit log. A restarted JournalNode only rejoins the quorum with the next segment, and a NameNode
+# that has written nothing since has not noticed the restart. Without an active NameNode, no writer can lose its quorum.
 hdfs() { sh "$SDTD_CONFIG/client/run.sh" hdfs "$@" 2>&1; }
 if ! hdfs haadmin -getAllServiceState | grep -q '[[:space:]]active[[:space:]]*$'; then
     echo "no NameNode is at work"
     exit 0
 fi
-told=$(hdfs dfsadmin -rollEdits)
+output=$(hdfs dfsadmin -rollEdits)
 code=$?
-printf '%s\n' "$told" | tail -n 1
-case $told in
-    # It writes nothing either.
+printf '%s\n' "$output" | tail -n 1
+case $output in
+    # A NameNode in safe mode writes no edits, so it needs no quorum.
     *"safe mode"*) exit 0 ;;
 esac
 [ $code = 0 ] || exit 1

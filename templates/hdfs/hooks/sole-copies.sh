@@ -1,3 +1,3 @@
 #!/bin/sh
-# Names the files with a block that no DataNode but those in $SDTD_LOST has, or, without any, those with one replica.
+# Lists the files with a block that only the DataNodes in $SDTD_LOST have. If that is empty, lists the files with one replica.
 exec sh "$SDTD_CONFIG/java.sh" SoleCopies

@@ -1,21 +1,21 @@
 #!/bin/sh
-# Begins and ends upstream's rolling upgrade, before a NameNode stops and after it has started.
+# Prepares and finalizes HDFS's rolling upgrade. Runs before a NameNode stops and after it has started.
 #
-# 1. Before the first NameNode gets a new version, both save an image to roll back to. From then on they keep the old
-#    format of their files, whichever version they run.
-# 2. Once sdtd has finalized the upgrade or gone back, and all NameNodes run the wanted version, the rolling upgrade is
+# 1. Before the first NameNode gets a new version, both NameNodes save a rollback image. From then on they keep the old
+#    layout version, whichever release they run.
+# 2. Once sdtd has finalized or reverted the upgrade, and all NameNodes run the wanted version, the rolling upgrade is
 #    finalized. Any sooner, a new NameNode would write a format that an old one can't read.
 dfsadmin() { sh "$SDTD_CONFIG/client/run.sh" hdfs dfsadmin "$@" 2>&1; }
 has_rollback_image() { ls "${SDTD_DATA%%:*}"/current/fsimage_rollback_* >/dev/null 2>&1; }
 
-# Prints a text attribute of the NameNode at an address; nothing if it does not answer.
+# Prints a JMX string attribute of the NameNode at an address; nothing if that NameNode does not respond.
 attribute_at() { # ADDRESS BEAN::ATTRIBUTE
     perl "$SDTD_CONFIG/namenode/http-get.pl" "$1:$SDTD_PORT_NAMES_HTTP" "/jmx?get=Hadoop:service=NameNode,name=$2" |
         sed -n "s/.*\"${2#*::}\" : \"\([[:alnum:]_.]*\).*/\1/p"
 }
 
-# A NameNode refuses writes until 30 s after the DataNodes have reported. With a single one, the verification would
-# fail by that. The wait is limited, since DataNodes that are down may only be started by a later step.
+# A NameNode refuses writes until 30 s after the DataNodes have reported. With a single NameNode, that would fail the
+# verification. The wait has a timeout, since DataNodes that are down may only be started by a later step.
 wait_until_writable() {
     deadline=$(($(date +%s) + 75))
     until [ "$(attribute_at "$SDTD_ADDRESS" FSNamesystemState::FSState)" = Operational ] || [ "$(date +%s)" -ge "$deadline" ]; do
@@ -24,20 +24,22 @@ wait_until_writable() {
 }
 
 begin_upgrade() {
-    has_rollback_image && [ -z "$SDTD_RESUMED" ] && return
-    told=$(dfsadmin -rollingUpgrade query) || fail "$told"
-    case $told in
+    if has_rollback_image && [ -z "$SDTD_RESUMED" ]; then return 0; fi
+    output=$(dfsadmin -rollingUpgrade query) || fail "$output"
+    case $output in
         *"no rolling upgrade in progress"*)
-            # A single NameNode saves its image only in safe mode, and leaves that by itself afterwards.
-            [ -n "$SDTD_PEERS" ] || told=$(dfsadmin -safemode enter) || fail "$told"
-            if ! told=$(dfsadmin -rollingUpgrade prepare); then
-                [ -n "$SDTD_PEERS" ] || dfsadmin -safemode leave >/dev/null
-                fail "$told"
+            # A single NameNode saves its image only in safe mode, and leaves safe mode by itself afterwards.
+            if [ -z "$SDTD_PEERS" ]; then
+                output=$(dfsadmin -safemode enter) || fail "$output"
+            fi
+            if ! output=$(dfsadmin -rollingUpgrade prepare); then
+                if [ -z "$SDTD_PEERS" ]; then dfsadmin -safemode leave >/dev/null; fi
+                fail "$output"
             fi
             ;;
     esac
 
-    # The standby saves the image once it has read of the upgrade in the journal, and sends it to the active one.
+    # The standby saves the image once it has read the upgrade marker in the edit log, and uploads it to the active NameNode.
     until has_rollback_image && dfsadmin -rollingUpgrade query | grep -q 'Proceed with rolling upgrade'; do sleep 2; done
 }
 
@@ -49,11 +51,11 @@ end_upgrade() {
         [ "$version" = "${wanted%%-*}" ] || return 0
     done
 
-    # It is refused while the NameNode is in safe mode, as after its start.
+    # Finalizing fails while the NameNode is in safe mode, as it is after a start.
     until dfsadmin -rollingUpgrade finalize; do sleep 2; done
 
-    # A standby only reads finished segments of the journal, and must not stop before it has read this.
-    [ -z "$SDTD_PEERS" ] || dfsadmin -rollEdits
+    # A standby only reads finished segments of the edit log, and must not stop before it has read the finalization.
+    if [ -n "$SDTD_PEERS" ]; then dfsadmin -rollEdits; fi
     while has_rollback_image; do sleep 2; done
 }
 
@@ -62,5 +64,5 @@ fail() {
     exit 1
 }
 
-[ -n "$SDTD_PEERS" ] || wait_until_writable
+if [ -z "$SDTD_PEERS" ]; then wait_until_writable; fi
 if [ -n "$SDTD_UPGRADED_FROM" ]; then begin_upgrade; else end_upgrade; fi

@@ -152,7 +152,7 @@ public final class HdfsBackup {
             }
             // The NameNode does not know the length of a file that is still open.
             entry.length = content.getVisibleLength();
-            // The client would try such a block again for many seconds. It refuses to list the blocks of an empty file.
+            // The client would retry a corrupt or missing block for many seconds. It refuses to list the blocks of an empty file.
             if (entry.length > 0 && content.getAllBlocks().stream().anyMatch(block -> block.isCorrupt() || block.getLocations().length == 0)) {
                 throw new IOException("a block is missing or corrupt");
             }
@@ -222,7 +222,7 @@ public final class HdfsBackup {
             files.setPermission(path, new FsPermission(entry.permission));
             files.setOwner(path, entry.owner, entry.group);
         }
-        // Last, since each new child changes the time of its directory.
+        // Directories come last, since each new child changes the modification time of its parent.
         for (var entry : directories) {
             files.setTimes(new Path(StagedFiles.STAGED + entry.path), entry.modified, -1);
         }
@@ -294,7 +294,7 @@ public final class HdfsBackup {
             if (files.exists(new Path(SNAPSHOTS, name))) {
                 files.deleteSnapshot(ROOT, name);
             }
-            // While another backup has a snapshot, that backup will do this.
+            // While another backup has a snapshot, that backup will disallow snapshots when it ends.
             if (disallowsSnapshots && files.listStatus(new Path(SNAPSHOTS)).length == 0) {
                 files.disallowSnapshot(ROOT);
             }

@@ -18,7 +18,7 @@ import org.apache.hadoop.hdfs.DistributedFileSystem;
 import org.apache.hadoop.hdfs.HdfsConfiguration;
 
 /**
- * The hook that names files without a second copy. It asks where each block is: the NameNode counts a block as missing only ten
+ * The hook that lists files without a second replica. It queries block locations: the NameNode counts a block as missing only ten
  * minutes after its DataNode has died.
  */
 public final class SoleCopies {

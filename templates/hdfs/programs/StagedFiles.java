@@ -57,7 +57,7 @@ final class StagedFiles {
         files.delete(new Path(STAGED), true);
     }
 
-    /** Deletes what was staged or replaced. What an interrupted swap has moved away without a replacement comes back first. */
+    /** Deletes the staged and the replaced files. First restores any path that an interrupted swap moved away but did not replace. */
     void discard() throws IOException {
         if (exists(STAGED)) {
             for (var top : listChildren(REPLACED, "")) {

@@ -36,12 +36,12 @@ FIELD_TYPES = ["float", "integer", "unsigned", "string", "boolean"]
 POINTS_PER_WRITE = 2000
 # A point that expires within so many seconds is not restored: the server could refuse it.
 EXPIRY_MARGIN = 60
-# The beginning of the names of the databases in which a restore is tried.
+# The prefix of the databases in which a restore is rehearsed.
 STAGED = "sdtd_staged_"
 
 
 class QueryError(Exception):
-    """The server has refused a statement, or has not answered it completely."""
+    """The server has rejected a statement, or its response is incomplete."""
 
 
 @functools.cache
@@ -52,7 +52,7 @@ def read_settings() -> dict[str, str]:
 
 
 def send_request(path: str, parameters: Mapping[str, object], body: bytes | None = None) -> http.client.HTTPResponse:
-    """Returns the response to a request; ends the program if that is refused."""
+    """Returns the response to a request; exits if the request fails."""
     connection = http.client.HTTPConnection(read_settings()["address"], timeout=1800)
     connection.request("POST", path + "?" + urllib.parse.urlencode(dict(parameters, u="admin", p=read_settings()["password"])), body)
     response = connection.getresponse()
@@ -80,7 +80,7 @@ def query_rows(statement: str, database: str = "") -> list[Row]:
 
 
 def escape(text: str, signs: str) -> str:
-    """Returns a text with a backslash before each of these signs."""
+    """Returns a text with a backslash before each of these characters."""
     for sign in signs:
         text = text.replace(sign, "\\" + sign)
     return text
@@ -130,7 +130,7 @@ class FieldSums:
                     field_sum.add(hashlib.sha256(f"{tags} {row[0]} {row[column]!r}".encode()).digest())
 
     def report(self, keyword: str) -> None:
-        """Tells sdtd the sums."""
+        """Reports the counts and digests to sdtd."""
         for name, field_sum in self.sums.items():
             report(keyword, field_sum, name)
 

@@ -33,7 +33,7 @@ def test_points_keep_their_types_and_odd_names() -> None:
         ({"a": 5, "b": 5}, STARTING),
     ],
 )
-def test_a_server_is_compared_with_the_peers_that_answer(newest_points: dict[str, int], state: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_server_is_compared_with_reachable_peers(newest_points: dict[str, int], state: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def query(address: str, statement: str, *_: object) -> list[list[int]]:
         if address not in newest_points:
             raise QueryError(address)

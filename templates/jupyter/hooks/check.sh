@@ -1,3 +1,3 @@
 #!/bin/sh
-# Succeeds if the server refuses strangers, and a kernel runs a cell.
+# Succeeds if the server rejects unauthenticated requests, and a kernel runs a cell.
 exec /usr/bin/python3 "$SDTD_CONFIG/control.py" check

@@ -22,7 +22,7 @@ import uuid
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-# The functions import their libraries themselves: all of them together take a board ten seconds.
+# The functions import their libraries lazily: importing all of them takes ten seconds on a board.
 if TYPE_CHECKING:
     import confluent_kafka
     import confluent_kafka.admin

@@ -1,3 +1,3 @@
 #!/bin/sh
-# Formats the data folders for the cluster. After it was cut off, it formats those that are not yet.
+# Formats the log directories for KRaft. After an interruption, only the unformatted directories are formatted.
 exec sh "$SDTD_CONFIG/$SDTD_UNIT-format.sh"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Whether the controllers have all that ZooKeeper had, and lead: exit 0 yes, 1 not yet.
+# Whether the KRaft controllers have migrated all metadata from ZooKeeper and taken over: exit 0 yes, 1 not yet.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/metadata.sh"
 state=$(zookeeper get /migration) || { echo "$state" | tail -n 1; exit 1; }

@@ -1,36 +1,36 @@
 #!/bin/sh
-# Once no controller runs any more: the brokers choose one among them again, as they did before. May run again.
+# Reverts a KRaft migration in ZooKeeper once all KRaft controllers have stopped, so that a broker is elected again. Idempotent.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/metadata.sh"
 
-# As few starts of the client as can be: until /controller is gone the cluster has no controller.
-look() {
-    answers=$(printf '%s\n' 'get /controller_epoch' 'get /controller' 'get /migration' | zookeeper)
-    epoch=$(printf '%s\n' "$answers" | sed -n '/^[0-9][0-9]*$/p')
-    controller=$(of brokerid kraftControllerEpoch)
-    moved=$(of kraft_metadata_offset kraft_controller_epoch)
-    [ -n "$epoch" ] || { printf '%s\n' "$answers" | tail -n 3; exit 1; }
+# Reads all znodes with one start of the client: the cluster has no controller until /controller is deleted.
+read_znodes() {
+    responses=$(printf '%s\n' 'get /controller_epoch' 'get /controller' 'get /migration' | zookeeper)
+    epoch=$(printf '%s\n' "$responses" | sed -n '/^[0-9][0-9]*$/p')
+    controller_kraft_epoch=$(number_beside brokerid kraftControllerEpoch)
+    migration_epoch=$(number_beside kraft_metadata_offset kraft_controller_epoch)
+    [ -n "$epoch" ] || { printf '%s\n' "$responses" | tail -n 3; exit 1; }
 }
 
-# A number in the answer that also has another key.
-of() { printf '%s\n' "$answers" | sed -n "/\"$1\"/s/.*\"$2\":\"\{0,1\}\(-\{0,1\}[0-9]*\).*/\1/p"; }
+# number_beside MARKER_KEY KEY: prints the number at KEY in the JSON response that also has MARKER_KEY.
+number_beside() { printf '%s\n' "$responses" | sed -n "/\"$1\"/s/.*\"$2\":\"\{0,1\}\(-\{0,1\}[0-9]*\).*/\1/p"; }
 
-look
-# Partitions bear the epoch of the controllers that wrote them last. A broker that becomes the controller takes the
-# next one of ZooKeeper's own, which may lie behind: it would change none of them.
-if [ "${moved:-0}" -gt "$epoch" ]; then
-    set -- "set /controller_epoch $moved"
-    epoch=$moved
+read_znodes
+# Each partition state has the epoch of the controller that wrote it last. A broker that becomes the controller increments
+# /controller_epoch, which may be behind the KRaft epoch. With a stale epoch, that broker could not update any partition.
+if [ "${migration_epoch:-0}" -gt "$epoch" ]; then
+    set -- "set /controller_epoch $migration_epoch"
+    epoch=$migration_epoch
 fi
-# One that is registered at an epoch of the controllers' own is gone; one of the brokers stays.
-[ "${controller:--1}" = -1 ] || set -- "$@" 'delete /controller'
-[ -z "$moved" ] || set -- "$@" 'delete /migration'
-[ $# = 0 ] && exit 0
-least=$epoch
+# A /controller with a KRaft epoch names a stopped KRaft controller. A broker's registration (none or -1) must stay.
+if [ "${controller_kraft_epoch:--1}" != -1 ]; then set -- "$@" 'delete /controller'; fi
+if [ -n "$migration_epoch" ]; then set -- "$@" 'delete /migration'; fi
+if [ $# = 0 ]; then exit 0; fi
+expected_epoch=$epoch
 printf '%s\n' "$@" | zookeeper >/dev/null
-look
-if [ "$epoch" -lt "$least" ] || [ "${controller:--1}" != -1 ] || [ -n "$moved" ]; then
+read_znodes
+if [ "$epoch" -lt "$expected_epoch" ] || [ "${controller_kraft_epoch:--1}" != -1 ] || [ -n "$migration_epoch" ]; then
     echo "ZooKeeper still names a controller that is gone"
-    printf '%s\n' "$answers" | tail -n 3
+    printf '%s\n' "$responses" | tail -n 3
     exit 1
 fi

@@ -1,6 +1,6 @@
 #!/bin/sh
-# In the phase `closed` only brokers may change their data in ZooKeeper, which include logins and permissions.
-# Before brokers return to plaintext, everyone must be allowed again. May run again.
+# Sets the ACLs of Kafka's znodes, which hold credentials and Kafka's own ACLs. In the security phase `closed`, only brokers
+# may change these znodes. Before brokers return to plaintext, the znodes must be open to everyone again. Idempotent.
 grep -q '^zookeeper.set.acl=' "$SDTD_CONFIG/server.properties" || exit 0
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/metadata.sh"

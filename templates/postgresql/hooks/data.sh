@@ -1,5 +1,5 @@
 #!/bin/sh
-# Whether this server has met no damaged page: exit 0 if so, 2 if it has, 1 if it can't be asked.
+# Checks this server for page checksum failures: exit 0 if there are none, 2 if there are, 1 if the query fails.
 socket=$(sed -n 's/^ *unix_socket_directories: "\(.*\)"$/\1/p' "$SDTD_CONFIG/patroni/server.yaml")
 damaged=$("$SDTD_HOME/bin/psql" -X -qAt -h "$socket" -p "$SDTD_PORT_SQL" -U postgres postgres \
     -c "select string_agg(coalesce(datname, 'postgres'), ', ') from pg_stat_database where checksum_failures > 0") || exit 1

@@ -3,7 +3,7 @@
 """Dumps, counts or replaces all databases, on the primary: backup.py dump | count | stage | swap | discard
 
 The dump is a script for psql. It creates the missing roles, and replaces each database that it has. Roles that exist
-keep their passwords, so it fits a cluster with other generated ones. Each database is dumped as it was at one moment.
+keep their passwords, so it fits a cluster with other generated ones. Each database is dumped as a consistent snapshot.
 
 `stage` runs that script with other names for the databases, and `swap` renames them all in one transaction.
 """
@@ -21,7 +21,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, BinaryIO
 
-# These come with Patroni.
+# These libraries are installed with Patroni.
 import psycopg2
 import yaml
 from psycopg2.errorcodes import UNDEFINED_TABLE
@@ -34,7 +34,7 @@ Write = Callable[[bytes], object]
 FOLDER = os.path.dirname(os.path.abspath(__file__))
 # Patroni is always connected to this database, so it is not renamed: only its objects are replaced.
 OWN_DATABASE = "postgres"
-# `sdtd verify` writes to this table in it.
+# `sdtd verify` writes to this table in the database `postgres`.
 CHECK_TABLE = "public.sdtd_check"
 # The tables with rows, and whether they belong to an extension, which decides itself which of them are dumped.
 TABLES = """
@@ -53,7 +53,7 @@ ROLE_CREATION = re.compile(r"DO \$sdtd\$ BEGIN\nCREATE ROLE (.*);\n(.*\n)EXCEPTI
 STAGED, REPLACED, STAGED_ROLE = "sdtd_staged_", "sdtd_replaced_", "staged by sdtd"
 ARE_USERS = f"datname !~ '^({STAGED}|{REPLACED})[0-9]+$'"
 
-# Rows are loaded without their CHECK constraints. One that looks into another table depends on the order of the tables,
+# Rows are loaded without their CHECK constraints. A check that reads another table depends on the order of the tables,
 # and may no longer hold for a row that it once accepted. No statement switches them off, but the catalog does.
 CHECKS_OFF = b"""
     update pg_catalog.pg_class set relchecks = 0 where relchecks > 0 and oid >= 16384;
@@ -104,7 +104,7 @@ def list_databases() -> list[tuple[str, str]]:
 
 
 def read_output(database: str, *command: str) -> Iterator[bytes]:
-    """Yields the lines that a program prints about a database; ends this one if it fails."""
+    """Yields the lines that a program prints about a database; exits if that program fails."""
     with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, "PGDATABASE": database}) as process:
         assert process.stdout
         yield from process.stdout
@@ -131,7 +131,7 @@ def parse_copy(statement: bytes) -> tuple[str, list[bytes]]:
 
 
 class ScriptReader:
-    """Tells the statements in pg_dump's output from the rows of its tables."""
+    """Separates the statements in pg_dump's output from the rows of its tables."""
 
     def __init__(self, lines: Iterator[bytes]) -> None:
         self.lines, self.is_data_next = lines, False
@@ -165,10 +165,10 @@ def find_unreadable_tables(database: str) -> list[str]:
     cursor, unreadable = connect(database), []
     for table, _ in query(cursor, TABLES):
         try:
-            # A whole row also needs its large values, which are in another file.
+            # Reading whole rows also reads their TOAST values, which are in another file.
             query(cursor, f"select sum(pg_column_size(row(sdtd_row.*))) from only {table} as sdtd_row")
         except psycopg2.Error as error:
-            # The classes for errors of the system and of the data's own structure.
+            # The SQLSTATE classes of system errors and of corrupt data.
             if (error.pgcode or "").startswith(("58", "XX")):
                 report("failed", f"the table {database}.{table} can't be read, and is saved without rows: {error.diag.message_primary}")
                 unreadable.append(table)
@@ -202,7 +202,7 @@ def dump_database(write: Write, database: str, name: str, options: list[str], un
 
 
 def copy_rows(write: Write, rows: Iterator[bytes], columns: list[bytes]) -> RecordSum:
-    """Passes the rows of a COPY and their end mark to `write`, and returns their sum."""
+    """Passes the rows of a COPY and their end mark to `write`, and returns their count and digest."""
     # A table that inherits can have its columns in another order after a restore.
     order = sorted(range(len(columns)), key=columns.__getitem__)
     total = RecordSum()
@@ -357,7 +357,7 @@ def swap() -> None:
     names = note["databases"]
     own_database = begin_own_database(names.pop(OWN_DATABASE))
 
-    # A rename keeps new sessions out, and waits five seconds for those that are there.
+    # A rename blocks new sessions, and waits five seconds for the existing sessions to end.
     done, ender = threading.Event(), connect(OWN_DATABASE)
 
     def end_sessions() -> None:
@@ -401,7 +401,7 @@ def count_rows() -> None:
                 try:
                     count = query(cursor, f"select count(*) from only {table}")[0][0]
                 except psycopg2.DatabaseError:
-                    count = 1  # a damaged table must not pass for an empty one, nor keep a restore from replacing it
+                    count = 1  # a damaged table must not be reported as empty, nor keep a restore from replacing it
                 report("count", count, f"{database}.{table}")
 
 

@@ -2,12 +2,12 @@
 # Written by sdtd; it is overwritten by the next deploy.
 """Controls this server's Patroni, which runs PostgreSQL. Without ZooKeeper, standalone.py takes Patroni's place.
 
-control.py run               becomes Patroni
+control.py run               execs Patroni
 control.py reload            applies changed settings that need no restart
 control.py create-databases  creates the missing databases of databases.json and their owners, on the primary
 control.py drop-users        drops the users in $SDTD_PATHS and their databases, on the primary
 control.py hand-over         makes a standby the primary, if this server is the primary
-control.py set-acls          gives the existing nodes in ZooKeeper the ACL that Patroni gives new ones
+control.py set-acls          gives the existing znodes the ACL that Patroni gives new ones
 control.py check-settings    fails if PostgreSQL has rejected a setting, or runs without it
 control.py check             writes a row to the primary, reads it from a standby, and checks that a standby could take over
 """
@@ -29,7 +29,7 @@ import uuid
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-# These come with Patroni.
+# These libraries are installed with Patroni.
 import psycopg2
 import yaml
 from psycopg2 import sql
@@ -40,7 +40,7 @@ Settings = dict[str, Any]
 
 # Patroni reads all YAML files in this folder as one.
 SETTINGS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "patroni")
-# The comment of the users that this script has created. It changes no others.
+# The COMMENT that marks the roles which this script has created. The script changes no other roles.
 MANAGED_USER = "managed by sdtd"
 # The number of the advisory lock under which one server at a time creates databases: "sdtd" in ASCII.
 CREATION_LOCK = 0x73647464
@@ -79,7 +79,7 @@ def find_rejection(server: Settings, key: str, value: object) -> str | None:
             if not os.path.isfile(path) and not os.path.isfile(path + ".so"):
                 return f"this host has no library {name}"
 
-    # With -C it only reads its settings.
+    # With -C, postgres only parses its settings and exits.
     options = ["-D", os.path.dirname(server["postgresql"]["pgpass"]), "--config-file=/dev/null", "-c", f"{key}={value}"]
     result = subprocess.run([programs + "/postgres", "-C", "port", *options], capture_output=True, text=True)
     return " ".join(re.sub(r"(?m)^.*?(FATAL|DETAIL|HINT|LOG): +", "", result.stderr).split()) if result.returncode else None
@@ -122,7 +122,7 @@ def write_accepted_settings(server: Settings) -> tuple[str, Settings]:
 
 
 def start_patroni(server: Settings) -> NoReturn:
-    """Becomes Patroni, in the same process."""
+    """Replaces this process with Patroni."""
     path, settings = write_accepted_settings(server)
     if "zookeeper" not in server:
         import standalone
@@ -132,7 +132,7 @@ def start_patroni(server: Settings) -> NoReturn:
         # Patroni starts all the same: a server that runs with earlier settings is better than none.
         print("the changed settings are not in ZooKeeper yet: they apply after another restart", flush=True)
     if "set_acls" in server["zookeeper"]:
-        # A cluster that an earlier version of sdtd has closed has no change of phase to come.
+        # If an earlier version of sdtd has secured the cluster, no later change of phase will set the ACLs.
         subprocess.run(["timeout", "30", sys.executable, __file__, "set-acls"])
     os.execvp("patroni", ["patroni", path])
 
@@ -157,7 +157,7 @@ def apply_shared_settings(server: Settings) -> bool:
     Patroni takes them from there. It reads `bootstrap:` in its files only when it creates the database.
     """
     data = server["postgresql"]["data_dir"]
-    # What this server wrote last. One that was off for a while must not bring back earlier settings.
+    # The settings that this server wrote last. A server that was off for a while must not restore stale settings.
     written = os.path.join(os.path.dirname(data), "shared-settings.json")
     wanted = json.dumps(server["bootstrap"]["dcs"], sort_keys=True)
     if os.path.exists(written):
@@ -175,10 +175,10 @@ def write_to_zookeeper(cluster: str, settings: str) -> bool:
     """Merges settings into those in ZooKeeper. Returns whether that succeeded."""
     edit = ["edit-config", "--quiet", "--force", "--apply", "-", cluster]
     command = ["timeout", "60", "patronictl", "-c", SETTINGS, *edit]
-    # If several servers do this at the same moment, one succeeds. The others try again, and find nothing to change.
+    # If several servers do this concurrently, one succeeds. The others retry, and find nothing to change.
     for _ in range(3):
         result = subprocess.run(command, input=settings, text=True, stderr=subprocess.PIPE)
-        # After a time without ZooKeeper there are none yet. Patroni then writes those of its files.
+        # After a time without ZooKeeper there are no shared settings yet. Patroni then writes those of its files.
         if result.returncode == 0 or "config key does not exist" in result.stderr:
             return True
         print(result.stderr, end="", file=sys.stderr, flush=True)
@@ -187,7 +187,7 @@ def write_to_zookeeper(cluster: str, settings: str) -> bool:
 
 
 def set_znode_acls(server: Settings) -> None:
-    """Gives the existing nodes in ZooKeeper the ACL that Patroni gives new ones."""
+    """Gives the existing znodes the ACL that Patroni gives new ones."""
     from kazoo.client import KazooClient  # Patroni uses it too
     from kazoo.exceptions import NoNodeError
     from kazoo.security import OPEN_ACL_UNSAFE, make_acl
@@ -224,14 +224,14 @@ def hand_over_primary(server: Settings) -> None:
 
 
 def ask_patroni(server: Settings, method: str, path: str, content: Settings | None = None) -> tuple[int, str]:
-    """Sends a request to this server's Patroni. Returns the status, which is 0 if there is no answer, and the text."""
+    """Sends a request to this server's Patroni. Returns the status, which is 0 if there is no response, and the body."""
     api = server["restapi"]
     request = urllib.request.Request("http://" + api["connect_address"] + path, method=method)
     login = "{username}:{password}".format(**api["authentication"])
     request.add_header("Authorization", "Basic " + base64.b64encode(login.encode()).decode())
     if content:
         request.data = json.dumps(content).encode()
-    # The host's proxy, if it has one, is not for this.
+    # Bypass the host's HTTP proxy, if it has one.
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
         with opener.open(request, timeout=60) as response:
@@ -253,7 +253,7 @@ def connect(server: Settings, role: str, database: str = "postgres", host: str |
         password=login["password"],
         sslmode=login.get("sslmode"),
         sslrootcert=login.get("sslrootcert"),
-        sslcert=os.path.join(SETTINGS, "no-certificate"),  # else it looks in $HOME, which it may not enter
+        sslcert=os.path.join(SETTINGS, "no-certificate"),  # else libpq searches $HOME, which may be unreadable
         target_session_attrs=role,
         connect_timeout=5,
     )
@@ -298,7 +298,7 @@ def create_databases(server: Settings) -> None:
 def set_up_database(server: Settings, primary: Cursor, name: str, wanted: Settings) -> None:
     """Gives a database of `databases:` its extensions, and creates it first if it is missing.
 
-    A new one gets its name last, so that a failed or interrupted first SQL file leaves nothing behind that looks complete.
+    A new database is renamed last, so that a failed or interrupted `init` script leaves nothing behind that looks complete.
     """
     primary.execute("select pg_get_userbyid(datdba) from pg_database where datname = %s", (name,))
     if row := primary.fetchone():
@@ -356,7 +356,7 @@ def run_first_file(server: Settings, primary: Cursor, name: str, wanted: Setting
 
 
 def give_up(database: str, cause: str) -> NoReturn:
-    """Exits with the code that tells sdtd not to ask again."""
+    """Exits with the code that tells sdtd not to retry."""
     print("database `%s`: %s" % (database, cause), file=sys.stderr)
     sys.exit(2)
 

@@ -2,7 +2,7 @@
 """Runs a single server of PostgreSQL without Patroni, which would need ZooKeeper.
 
 1. It takes Patroni's settings, and leaves the data folder as Patroni would. So either can take over from the other.
-2. It answers Patroni's checks, for sdtd and the load balancer.
+2. It serves Patroni's health checks, for sdtd and the load balancer.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def reload(settings: Settings) -> int:
 
 
 def create_database(settings: Settings) -> None:
-    """Creates the data folder, with the users that standbys will need. It gets its name only when it is complete."""
+    """Creates the data folder, with the users that standbys will need. It is renamed into place once it is complete."""
     postgresql = settings["postgresql"]
     draft = postgresql["data_dir"] + ".new"
     shutil.rmtree(draft, ignore_errors=True)
@@ -89,7 +89,7 @@ def create_database(settings: Settings) -> None:
     subprocess.run([*single, "-D", draft, "postgres"], input=script, text=True, stdout=subprocess.DEVNULL, check=True)
 
     os.rename(draft, postgresql["data_dir"])
-    # Else a power cut could take the name back, and the next start would delete the folder.
+    # Without a sync, a power cut could undo the rename, and the next start would delete the folder.
     subprocess.run(["sync", os.path.dirname(draft)], check=True)
 
 
@@ -126,7 +126,7 @@ def write_configuration(settings: Settings) -> None:
 
 
 def query(postgresql: Settings, statement: str) -> tuple[Any, ...] | None:
-    """Runs a statement as the superuser, and returns its first row. Returns `None` if PostgreSQL does not answer."""
+    """Runs a statement as the superuser, and returns its first row. Returns `None` if PostgreSQL does not respond."""
     place = {"host": postgresql["parameters"]["unix_socket_directories"], "port": postgresql["listen"].rsplit(":", 1)[1]}
     try:
         with contextlib.closing(psycopg2.connect(user="postgres", dbname="postgres", connect_timeout=3, **place)) as connection:
@@ -151,7 +151,7 @@ def forget_patroni(postgresql: Settings) -> None:
 
 
 class CheckHandler(http.server.BaseHTTPRequestHandler):
-    """Answers as Patroni does on a primary: https://patroni.readthedocs.io/en/latest/rest_api.html"""
+    """Responds as Patroni does on a primary: https://patroni.readthedocs.io/en/latest/rest_api.html"""
 
     postgresql: Settings
     timeout = 10

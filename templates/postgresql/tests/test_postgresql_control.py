@@ -75,5 +75,5 @@ def test_own_parameters_override_shared_ones_and_are_quoted() -> None:
     assert lines[2:6] == ["a = '2'", "b = 'it''s \\\\'", "listen_addresses = '0.0.0.0'", "port = '5432'"]
 
 
-def test_a_password_cannot_end_its_statement() -> None:
+def test_a_password_cannot_inject_sql() -> None:
     assert quote_login({"username": "me", "password": "'\né"}) == ("me", "E'\\x27\\x0a\\xc3\\xa9'")

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Answers sdtd's requests about jobs.
+# Handles sdtd's requests about jobs.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 run_tool SparkAgent

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Creates Spark's folders in HDFS, and gives them to Spark's user. Applications of all users write their events there,
-# and tutorials their results to /tmp. Spark 3.5 creates a relative checkpoint in the home folder, before sdtd can place it.
+# Creates Spark's directories in HDFS. Applications of all users write event logs to /spark/logs, and tutorials write results
+# to /tmp. The home directory is for Spark 3.5, which creates a relative checkpoint path there before sdtd can redirect it.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
 home=/user/$(id -un)

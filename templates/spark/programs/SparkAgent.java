@@ -119,7 +119,7 @@ public final class SparkAgent extends JobAgent {
 
     /**
      * Returns the variables with which launch-job.sh prepares the driver and the executors. The master stores them,
-     * and takes only names that begin with SPARK_.
+     * and accepts only names that begin with SPARK_.
      */
     private Map<String, String> buildLaunchVariables(JobRun run) throws IOException {
         var topLevel = new TreeSet<String>();
@@ -264,7 +264,7 @@ public final class SparkAgent extends JobAgent {
             Thread.sleep(100);
         }
         for (var driver : findDrivers(fetchCluster().path("activedrivers"), run)) {
-            // It fails if the driver has just ended, so only the next status counts.
+            // The kill fails if the driver has just ended, so only the next status counts.
             prepareClient("Client", "kill", defaults.getProperty("spark.master"), driver.path("id").asText())
                 .redirectErrorStream(true).redirectOutput(ProcessBuilder.Redirect.INHERIT).start().waitFor();
         }

@@ -8,7 +8,7 @@ final class SparkFailures {
     private static final long FIRST_DELAY_MS = 5_000;
     private static final long MAX_DELAY_MS = 120_000;
 
-    /** What to add to the inventory, by a pattern for the error that its lack causes. The first match counts. */
+    /** What to add to the inventory, by a pattern for the error that occurs without it. The first match counts. */
     private static final List<List<String>> HINTS = List.of(
         List.of("ClassNotFoundException: org\\.postgresql|No suitable driver", "for PostgreSQL, give the job `jars: [postgresql]`"),
         List.of("(?i)(find the data source|ClassNotFoundException):? \\S*cassandra", "give the job `jars: [cassandra]`"),
@@ -59,7 +59,7 @@ final class SparkFailures {
         return first.isEmpty() ? LOST_DRIVER : first;
     }
 
-    /** Returns how long a driver waits before it starts the program. The first two restarts follow at once, as after a failover. */
+    /** Returns how long a driver waits before it starts the program. The first two restarts are immediate, as after a failover. */
     synchronized long delayMs() {
         return restarts < 3 ? 0 : Math.min(MAX_DELAY_MS, FIRST_DELAY_MS << Math.min(restarts - 3, 10));
     }

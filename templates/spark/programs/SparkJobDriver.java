@@ -29,7 +29,7 @@ public class SparkJobDriver {
     private static final long DRAIN_WITHIN_MS = 10_000;
     /** How long a program must have run for its earlier failures to be forgotten. */
     private static final long STABLE_AFTER_MS = 300_000;
-    /** What the other services of a host need of its disk. */
+    /** The free disk space that the host's other services need. */
     private static final long MIN_FREE_BYTES = 200L << 20;
     /** The folder that the worker has made, `driver-TIME-NUMBER`: a later driver has a greater name. */
     private static final File DRIVER_FOLDER = new File(System.getenv("SDTD_DRIVER_FOLDER"));
@@ -88,7 +88,7 @@ public class SparkJobDriver {
         }
     }
 
-    /** Sets what the master must not store, and fills the working folder. */
+    /** Applies the settings that the master must not store, and fills the working folder. */
     private static void prepareEnvironment() throws IOException {
         run.requireEnvironment();
         requireFreeSpace();
@@ -202,7 +202,7 @@ public class SparkJobDriver {
                     writeRunFile("failures", failures.toString());
                 }
             } catch (IOException unreachable) {
-                // watchRun logs it.
+                // watchRun logs this error.
             }
         }
     }
@@ -226,7 +226,7 @@ public class SparkJobDriver {
         }
     }
 
-    /** Returns the error with which the program is told that sdtd refuses what it is about to do. */
+    /** Returns the exception to throw into the user's program when sdtd rejects a query or a write. */
     static RuntimeException refuse(String reason) {
         refusal = reason;
         return new IllegalStateException(reason);

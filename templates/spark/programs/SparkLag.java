@@ -69,7 +69,7 @@ final class SparkLag {
         return offsets;
     }
 
-    /** It has the source's own addresses and login, and joins no group. */
+    /** The consumer uses the source's bootstrap servers and credentials, and joins no group. */
     private static Object createConsumer(SparkSource source) throws ReflectiveOperationException {
         var config = new HashMap<String, Object>(Map.of("allow.auto.create.topics", "false"));
         source.options.forEach((key, value) -> {

@@ -14,7 +14,7 @@ import org.apache.spark.sql.streaming.StreamingQueryProgress;
 public final class SparkProgress extends SparkListener {
     /** How long a program without streaming queries must have lasted to count as running. */
     private static final long BATCH_RUNNING_AFTER_MS = 30_000;
-    /** The same for a file with streaming code, which may load tables before it starts its queries. */
+    /** How long a file with streaming code must have lasted to count as running, since it may load tables before it starts its queries. */
     private static final long MAX_PREPARATION_MS = 180_000;
     /** How long a batch may go without a finished task. */
     private static final long STALLED_AFTER_MS = 60_000;
@@ -38,9 +38,9 @@ public final class SparkProgress extends SparkListener {
         final SparkLag lag = new SparkLag(sources);
         final boolean isBounded;
         final AtomicLong recordsIn = new AtomicLong(), sinkRecords = new AtomicLong(), taskRecords = new AtomicLong();
-        /** Whether it has completed a batch, or has found that there is no input. */
+        /** Whether the query has completed a batch, or has found that there is no input. */
         volatile boolean isUp;
-        /** Whether its sink counts records. Those for files and for foreachBatch do not. */
+        /** Whether the query's sink counts records. File sinks and foreachBatch do not. */
         volatile boolean sinkCounts;
         volatile long progressMs = System.currentTimeMillis();
 
@@ -158,7 +158,7 @@ public final class SparkProgress extends SparkListener {
         return isKnown ? counts.put("out", recordsOut) : counts;
     }
 
-    /** Returns the records, the `application`, whether a batch has `stalled`, and the `lag` if Kafka tells it. */
+    /** Returns the records, the `application`, whether a batch has `stalled`, and the `lag` if Kafka reports it. */
     static ObjectNode measure() {
         long now = System.currentTimeMillis();
         boolean isStalled = false;

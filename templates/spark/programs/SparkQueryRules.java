@@ -38,7 +38,7 @@ public final class SparkQueryRules implements SparkSessionExtensionsProvider {
         try {
             extensions.getClass().getMethod("injectHintResolutionRule", Function1.class).invoke(extensions, toRule(SparkQueryRules::placeCheckpoint));
         } catch (ReflectiveOperationException isSpark3) {
-            // It has no earlier rules, so there a program must choose a folder that it can create.
+            // Spark 3 has no injection point for earlier rules, so there a program must choose a folder that it can create.
         }
         return BoxedUnit.UNIT;
     }
@@ -57,7 +57,7 @@ public final class SparkQueryRules implements SparkSessionExtensionsProvider {
         } else if (write.userSpecifiedName().isDefined() && write.recoverFromCheckpointLocation()) {
             path = checkpoints.place(new Path(session.conf().get(DEFAULT_LOCATION), write.userSpecifiedName().get()), write.hadoopConf());
         } else {
-            // It has no name, or is a table in memory, which can't be continued.
+            // The query has no name, or writes to a memory sink, which can't be resumed.
             path = checkpoints.createScratchPath();
         }
         return given.contains(path.toString()) ? plan : replaceField(plan, "userSpecifiedCheckpointLocation", Option.apply(path.toString()));
@@ -98,7 +98,7 @@ public final class SparkQueryRules implements SparkSessionExtensionsProvider {
         return replaceField(plan, "resolvedCheckpointLocation", path.toString());
     }
 
-    /** Whether Spark or placeCheckpoint has made this folder up, for a query without a place. */
+    /** Whether Spark or placeCheckpoint has generated this folder, for a query without a checkpoint location. */
     private static boolean isRandom(Path folder, Path defaultLocation) {
         var parent = folder.getParent();
         return parent != null && (parent.getName().equals("_scratch") || parent.equals(defaultLocation) && folder.getName().matches("[0-9a-f-]{36}"));

@@ -8,7 +8,7 @@ import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
 
 /** A source of a streaming query, as far as its checkpoint depends on it: the Kafka topics that it names. */
 final class SparkSource {
-    /** Its options by their names in lower case. */
+    /** The source's options, by their names in lower case. */
     final Map<String, String> options;
     private final String description;
     private final Predicate<String> namesTopic;

@@ -80,7 +80,7 @@ final class SparkWorkingFolder {
             }
         }
 
-        // First, since a file may give its name to a folder, or the other way around.
+        // Delete stale files first, since a folder may replace a file of the same name, or the other way around.
         for (var name : earlier.stringPropertyNames()) {
             var file = folder.resolve(name);
             while (!files.containsKey(name) && !file.equals(folder) && file.toFile().delete()) {

@@ -2,7 +2,7 @@
 # Prepares the process of a job's driver or executor. java.sh sources it, in the folder that the worker has made for that process.
 # SparkAgent sets the variables SPARK_JOB_*. This sets `job_class_path` and `tmp`.
 
-# A driver starts again in the same folder.
+# A restarted driver reuses its directory, so clear the temporary files.
 tmp=$PWD/.tmp
 rm -rf "$tmp" && mkdir "$tmp" || exit
 
@@ -24,7 +24,7 @@ case $PWD in
 esac
 
 if [ -n "$SPARK_JOB_JARS" ]; then
-    # A library has its jars for each version of Scala.
+    # A library has jars for each Scala version. Select those of the running version.
     job_class_path=$(find "$packages/$SPARK_JOB_JARS" -name '*.jar' \( -name "*_$scala_version-*" -o ! -name '*_2.1[0-9]-*' \) | sort | tr '\n' :)
 fi
 

@@ -6,7 +6,7 @@ import org.junit.jupiter.api.Test;
 
 class SparkFailuresTest {
     @Test
-    void loopKeepsItsFirstCauseAndSlowsDown() {
+    void crashLoopKeepsItsFirstCauseAndBacksOff() {
         var failures = SparkFailures.parse(null);
         var delays = new ArrayList<Long>();
         for (int restart = 1; restart <= 9; restart++) {
@@ -29,7 +29,7 @@ class SparkFailuresTest {
     }
 
     @Test
-    void missingDriverGetsTheLineForTheInventory() {
+    void missingDriverErrorGetsAnInventoryHint() {
         var hinted = SparkFailures.addHint("Traceback\n: java.lang.ClassNotFoundException: org.postgresql.Driver\n\tat x");
         assertTrue(hinted.endsWith("org.postgresql.Driver: for PostgreSQL, give the job `jars: [postgresql]`"), hinted);
         assertEquals("KeyError: 'a'", SparkFailures.addHint("KeyError: 'a'"));

@@ -1,3 +1,3 @@
 #!/bin/sh
-# Deletes the nodes of a removed service, with all below them.
+# Deletes the znodes of a removed service recursively.
 exec sh "$SDTD_CONFIG/backup.sh" delete

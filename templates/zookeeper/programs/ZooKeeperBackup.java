@@ -197,7 +197,7 @@ public final class ZooKeeperBackup {
                 restricted.push(new DumpedNode(node.path, null, node.acl));
             }
         }
-        // Last, since an ACL can forbid new children.
+        // ACLs are set last, since an ACL can forbid new children.
         for (var node : restricted) {
             client.setACL(node.path, node.acl, ANY_VERSION);
         }

@@ -1,9 +1,9 @@
 #!/bin/sh
 # Removes what a power cut has left of a server's first start: repair-first-start.sh DATA_FOLDER
 #
-# That start deletes `initialize`, and writes `snapshot.0` without a sync. If the snapshot comes back blank, the server takes
-# itself for a late member: it does not vote, and writes the epoch -1, at which it crashes. Only a founding member has a
-# `snapshot.0`, and one without any transaction can safely found the ensemble again.
+# The first start deletes `initialize`, and writes `snapshot.0` without fsync. If the snapshot comes back blank, the server acts
+# as a member that joins later: it does not vote, writes the epoch -1, and crashes on it. Only a founding member has a
+# `snapshot.0`, and a founding member without any transaction can safely initialize the ensemble again.
 set -e
 cd "$1/version-2" 2>/dev/null || exit 0
 
