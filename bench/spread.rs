@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 
-use sdtd_kafka::assignment::{
-    AssignableBroker, AssignedPartition, AssignmentGoal, AssignmentOutcome, assign_replicas,
+use sdtd_kafka::{
+    assignment::AssignableBroker, assignment::AssignedPartition, assignment::AssignmentGoal,
+    assignment::AssignmentOutcome, assignment::assign_replicas,
 };
 
 /// The longest that a decision for the large cluster may take.

@@ -1,6 +1,6 @@
 //! The exit codes of sdtd. Scripts rely on them, so none ever changes its meaning.
 
-use sdtd_model::error::FailureKind;
+use crate::failure::FailureKind;
 
 /// All kinds of failure, in the order of their exit codes.
 pub const FAILURE_KINDS: [FailureKind; 8] = [

@@ -1,11 +1,17 @@
-//! Why a command has failed. The command line gives each kind its exit code.
+//! How a command fails: its problems, and the kind of failure that decides the exit code.
+//!
+//! The errors of the engine's crates are converted here, and nowhere else.
 
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::error_code::ErrorCode;
-use crate::event::Problem;
+use sdtd_backup::RestoreError;
+use sdtd_host::lock::LockError;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, describe_problems};
+use sdtd_plan::PlanError;
+use sdtd_run::RunError;
 
 /// The kinds of failure that a caller may want to tell apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +67,7 @@ impl CommandFailure {
         Self::new(kind, Problem::new(code, cause))
     }
 
-    /// Creates a failure whose problem has the text of `error`, and keeps that as its source.
+    /// Creates a failure whose problem has the message of `error`, which is kept as the source.
     #[must_use]
     pub fn from_error(
         kind: FailureKind,
@@ -93,19 +99,7 @@ impl CommandFailure {
 
 impl fmt::Display for CommandFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (n, problem) in self.problems.iter().enumerate() {
-            if n > 0 {
-                writeln!(f)?;
-            }
-            write!(f, "{}", problem.cause)?;
-            for line in &problem.log {
-                write!(f, "\n  | {line}")?;
-            }
-            if let Some(help) = &problem.help {
-                write!(f, "\n  help: {help}")?;
-            }
-        }
-        Ok(())
+        f.write_str(&describe_problems(&self.problems))
     }
 }
 
@@ -132,5 +126,56 @@ impl From<anyhow::Error> for CommandFailure {
         let mut failure = Self::from_cause(FailureKind::Failed, code, format!("{error:#}"));
         failure.source = Some(error.into_boxed_dyn_error().into());
         failure
+    }
+}
+
+impl From<RunError> for CommandFailure {
+    fn from(error: RunError) -> Self {
+        let error = match error {
+            // The command line's operator fails with this type.
+            RunError::Operator(error) => match error.downcast::<Self>() {
+                Ok(failure) => return *failure,
+                Err(error) => RunError::Operator(error),
+            },
+            error => error,
+        };
+
+        let kind = match &error {
+            RunError::InvalidRequest(_) | RunError::Render(_) => FailureKind::Usage,
+            RunError::Refused(_) => FailureKind::Refused,
+            RunError::Lock(LockError::Held(_)) => FailureKind::Locked,
+            RunError::Unreachable(_) | RunError::Lock(LockError::Unreachable(_)) => {
+                FailureKind::Unreachable
+            }
+            RunError::Interrupted(_) | RunError::Lock(LockError::Interrupted) => {
+                FailureKind::Interrupted
+            }
+            RunError::Failed(_)
+            | RunError::Package(_)
+            | RunError::Task(_)
+            | RunError::Operator(_) => FailureKind::Failed,
+        };
+        Self {
+            kind,
+            problems: error.to_problems(),
+            source: Some(Arc::new(error)),
+        }
+    }
+}
+
+impl From<PlanError> for CommandFailure {
+    fn from(error: PlanError) -> Self {
+        RunError::from(error).into()
+    }
+}
+
+impl From<RestoreError> for CommandFailure {
+    fn from(error: RestoreError) -> Self {
+        match error {
+            RestoreError::Run(error) => error.into(),
+            RestoreError::Unverified(problems) => {
+                Self::of_problems(FailureKind::Unverified, problems)
+            }
+        }
     }
 }

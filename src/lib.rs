@@ -19,5 +19,6 @@ pub mod dashboard;
 pub mod diagram;
 pub mod document;
 pub mod exit_code;
+pub mod failure;
 pub mod report;
 pub mod support;

@@ -73,7 +73,7 @@ impl TestScript {
         Self(test)
     }
 
-    /// Returns the sorted names of the fake tests. Some names are the beginning of others.
+    /// Returns the sorted names of the fake tests. Some names are prefixes of others.
     pub fn all_tests() -> Vec<String> {
         let mut names = Vec::new();
         for module in ["quick", "slow", "long::slow"] {
@@ -152,7 +152,7 @@ fn a_failed_test_fails_the_script() {
 }
 
 #[test]
-fn a_missing_program_is_named() {
+fn a_missing_program_is_reported() {
     assert_eq!(installation_advice(&["sh"]), None);
     let advice = installation_advice(&["sh", "no-such-program"]).unwrap();
     assert!(

@@ -1,5 +1,5 @@
-//! The tests that are listed at run time, so that each has a name of its own: scenario files, golden
-//! files, and tests on real clusters.
+//! The tests that are listed at run time, so that each has a name of its own: scenario files,
+//! golden files, and tests on real clusters.
 //!
 //! Tests on real clusters (`local::`, `lab::`) take minutes, so all but that of the quick start are
 //! ignored unless asked for. See [`Level`].
@@ -43,7 +43,7 @@ use support::simulator::scenario_file;
 pub enum Level {
     /// With a plain `cargo test`.
     Default,
-    /// With `--ignored`. CI runs it for every change.
+    /// Runs with `--ignored`, and in CI for every change.
     Lab,
     /// With `--ignored` too, but its name begins with `long::`, which CI skips.
     Long,
@@ -146,7 +146,8 @@ fn scenario_trials() -> Vec<Trial> {
 }
 
 /// Returns a test for each `cases/NAME.yaml` of each service: it must render as
-/// `catalog/golden/SERVICE/NAME.golden`. Those are not in `templates/`, which is part of the binary.
+/// `catalog/golden/SERVICE/NAME.golden`. The golden files are kept out of `templates/`, because
+/// that folder is embedded in the binary.
 fn golden_file_trials() -> Vec<Trial> {
     let mut trials = Vec::new();
     for folder in service_folders() {

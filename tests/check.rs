@@ -39,6 +39,6 @@ fn site() {
 fn run_script(script: &str) {
     let mut command = Command::new("sh");
     command.args(["-c", script]).current_dir(project_path(""));
-    // The first run of most of them builds a tool.
+    // The timeout is long because most of the scripts build a tool on their first run.
     run_with_timeout(command.stdin(Stdio::null()), 2 * 3600).assert_success();
 }

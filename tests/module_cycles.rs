@@ -74,9 +74,10 @@ fn find_imports(module: &[String], path: &Path, modules: &Modules) -> BTreeSet<V
 
     let mut found = BTreeSet::new();
     for named in starts.flat_map(|at| parse_paths(&code[at..])) {
-        let mut full = match named.starts_with("super::") {
-            true => module.to_vec(),
-            false => Vec::new(),
+        let mut full = if named.starts_with("super::") {
+            module.to_vec()
+        } else {
+            Vec::new()
         };
         for part in named.split("::").filter(|part| !part.is_empty()) {
             match part {

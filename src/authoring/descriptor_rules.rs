@@ -2,7 +2,7 @@
 //! are used.
 //!
 //! Most rules match on an entry's field, such as `RoleSpec.ports`: the descriptor's type and key.
-//! The compiler does not check these texts; a new rule needs a line in
+//! The compiler does not check these strings; a new rule needs a line in
 //! `tests/fixtures/authoring/mistakes.txt`.
 
 use regex_lite::Regex;
@@ -15,13 +15,12 @@ use sdtd_inventory::yaml_tree::SourceSpan;
 use sdtd_inventory::{COMMON_SERVICE_KEYS, Finding, TOPIC_KEYS_FILE};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_packages::JarLockFile;
-use sdtd_plan::hosts::paths::is_hook_path;
+use sdtd_plan::is_hook_path;
 
 use super::descriptor_shape::{DescriptorEntry, suggest_name};
 use super::folder_check::{BuiltInNames, FolderCheck, span_in_line};
 
-/// Converts the reason why a descriptor can't be loaded into an error at the key or line that it
-/// names.
+/// Converts a descriptor's load error into a finding at the key or line that the error names.
 pub(super) fn locate_load_error(
     error: &CatalogError,
     entries: &[DescriptorEntry<'_>],
@@ -212,8 +211,8 @@ fn versions_and_lines(descriptor: &ServiceDescriptor) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the role that a value is about: that of an `any_of_role` around it, or the one it is in;
-/// else all roles.
+/// Returns the role that a descriptor entry refers to: the role named by an enclosing
+/// `any_of_role`, or else the enclosing role. Without either, returns all roles.
 fn roles_of_entry<'a>(check: &FolderCheck<'a>, entry: &DescriptorEntry<'_>) -> Vec<&'a RoleSpec> {
     let name = match entry.path.rsplit_once(".any_of_role.probe") {
         Some((probe, _)) => check
@@ -334,7 +333,7 @@ fn find_mistake_in_value(
                 "use a hook instead",
             )
         }
-        // The probes that are a single word all ask about a quorum.
+        // Every probe that is written as a single word checks a quorum.
         _ if entry.is_probe
             && roles
                 .iter()
@@ -541,7 +540,7 @@ fn library_locks(descriptor: &ServiceDescriptor) -> impl Iterator<Item = &str> {
     libraries.map(|library| library.lock.as_str())
 }
 
-/// Reports the first malformed line of each lock file of jars, also of versions that no case has.
+/// Reports the first malformed line of each lock file of jars, even if no test case uses it.
 pub(super) fn check_jar_locks(check: &mut FolderCheck<'_>) {
     let folder = check.folder;
     let packages = folder.descriptor.package.iter();
@@ -552,12 +551,12 @@ pub(super) fn check_jar_locks(check: &mut FolderCheck<'_>) {
             _ => None,
         });
     for lock in package_locks.chain(library_locks(&folder.descriptor)) {
-        let beginning = lock.split('{').next().unwrap_or_default();
-        let ending = lock.rsplit('}').next().unwrap_or_default();
+        let prefix = lock.split('{').next().unwrap_or_default();
+        let suffix = lock.rsplit('}').next().unwrap_or_default();
 
         for (path, text) in folder.text_files() {
-            if path.starts_with(beginning)
-                && path.ends_with(ending)
+            if path.starts_with(prefix)
+                && path.ends_with(suffix)
                 && let Err(error) = JarLockFile::parse(text)
             {
                 let help = "list the wanted jars in a file NAME.roots, and run `sdtd lock-requirements` on it";

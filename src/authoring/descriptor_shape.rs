@@ -1,5 +1,5 @@
-//! Compares a `service.yaml` with the schema of the descriptor's types. Unlike the parser that
-//! loads it, this finds all mistakes at once, and tells the position and the meaning of each value.
+//! Validates a `service.yaml` against the schema of the descriptor's types. Unlike the catalog's
+//! parser, it finds all mistakes in one pass, and records each value's position and schema field.
 
 use serde_json::Value as Json;
 
@@ -10,24 +10,24 @@ use sdtd_inventory::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::units::{Mebibytes, Seconds, parse_mebibytes, parse_seconds};
 
-/// Texts that tools for YAML 1.1 read as `true` or `false`, unless they are in quotes.
+/// Strings that YAML 1.1 parsers read as booleans unless they are quoted.
 const YAML_1_1_BOOLEANS: [&str; 6] = ["yes", "no", "on", "off", "y", "n"];
 
 /// A value in a `service.yaml`, with what the schema says about it.
 #[derive(Debug, Clone)]
 pub struct DescriptorEntry<'a> {
-    /// The type and key in the reference, such as `Probe.http.port`. Items of a list or map have
-    /// that of the whole.
+    /// The type and key in the reference, such as `Probe.http.port`. Items of a list or map
+    /// inherit their parent's field.
     pub field: String,
-    /// The text of the reference about the key.
+    /// The key's description in the reference.
     pub description: String,
     /// The keys and list indexes that lead to the value, such as `roles.server.files.0.path`.
     pub path: String,
-    /// The position of its key, or of the value itself if it has none.
+    /// The source span of the entry's key, or of its value if there is no key.
     pub key_span: SourceSpan,
     /// Whether the value is a whole probe.
     pub is_probe: bool,
-    /// The value.
+    /// The value's YAML node.
     pub node: &'a YamlNode,
 }
 
@@ -60,9 +60,9 @@ impl<'a> DescriptorEntry<'a> {
 /// the wrong type.
 #[derive(Debug, Default)]
 pub struct DescriptorShape<'a> {
-    /// The values in the order of the file, each before those inside it.
+    /// The descriptor's values in file order, parents before their children.
     pub entries: Vec<DescriptorEntry<'a>>,
-    /// The errors.
+    /// The schema violations.
     pub findings: Vec<Finding>,
 }
 
@@ -102,7 +102,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         self.check_value(entry, schema, &entry.field);
     }
 
-    /// `owner` begins the fields of the value's keys, such as `Probe.http`.
+    /// `owner` is the prefix of the field names of the value's keys, such as `Probe.http`.
     fn check_value(&mut self, entry: &DescriptorEntry<'a>, schema: &'s Json, owner: &str) {
         if let Some(name) = referenced_type(schema) {
             if let Some(listed) = self.shape.entries.last_mut() {
@@ -260,7 +260,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
     }
 }
 
-/// Returns the help for an unknown name: the most similar known one, or else all of them.
+/// Returns the help for an unknown name: the most similar known name, or else the list of all.
 pub(super) fn suggest_name(name: &str, known: &[&str]) -> String {
     let known = known.iter().copied();
     did_you_mean(name, known.clone())

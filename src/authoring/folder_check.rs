@@ -1,4 +1,4 @@
-//! The state of a check of a service's folder: what was read, and what was found in which file.
+//! The state of a check of a service's folder: the parsed descriptor, and the findings by file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,10 +11,10 @@ use sdtd_model::id::ServiceName;
 
 use super::descriptor_shape::DescriptorEntry;
 
-/// What sdtd itself has, which a descriptor may use or must avoid: its drivers and the options of
-/// `sdtd scale`.
+/// Names built into sdtd: the drivers that a descriptor may use, and the options of `sdtd scale`
+/// that it must not redefine.
 pub struct BuiltInNames {
-    /// The drivers.
+    /// The built-in service drivers.
     pub drivers: DriverRegistry,
     /// The long options of `sdtd scale` that do not come from a service.
     pub scale_options: Vec<String>,
@@ -24,9 +24,9 @@ pub struct BuiltInNames {
 pub(super) struct FolderCheck<'a> {
     pub(super) name: &'a ServiceName,
     pub(super) folder: &'a ServiceFolder,
-    /// All services, this one included.
+    /// All services, including the one being checked.
     pub(super) catalog: &'a Catalog,
-    /// All values of its `service.yaml`.
+    /// All values of the service's `service.yaml`.
     pub(super) entries: &'a [DescriptorEntry<'a>],
     /// The findings by path inside the folder.
     pub(super) findings: BTreeMap<String, Vec<Finding>>,
@@ -85,7 +85,7 @@ impl<'a> FolderCheck<'a> {
 }
 
 /// Returns the position of `part` in a line of a text; the whole line if `part` is empty or not
-/// there. Lines count from 1, and one behind the end means the last.
+/// there. Lines count from 1, and a number past the end selects the last line.
 pub(super) fn span_in_line(text: &str, line: usize, part: &str) -> SourceSpan {
     let line = line.min(text.lines().count()).max(1);
     let line_start: usize = text

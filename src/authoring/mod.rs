@@ -1,13 +1,13 @@
-//! Tools for the authors of services: a first folder, and the checks of `sdtd service check`.
+//! Tools for the authors of services: a skeleton folder, and the checks of `sdtd service check`.
 //!
-//! A folder is checked in three rounds, each only if the one before found no error:
+//! A folder is checked in three passes. A pass runs only if the previous pass found no error:
 //!
 //! 1. `descriptor_shape`: the keys and values of `service.yaml`, against the schema of its types.
 //! 2. `descriptor_rules`, `template_checks`, `script_checks`: the names in it, and the other files.
 //! 3. `service_case`: each inventory in `cases/` is planned, and the files that hosts would get are
 //!    examined.
 //!
-//! `docs/extend/test-your-service.md` describes them for users.
+//! `docs/extend/test-your-service.md` describes the checks for users.
 
 mod descriptor_rules;
 mod descriptor_shape;
@@ -45,10 +45,10 @@ pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Checks a service's folder, and returns the errors and warnings by file. `catalog` has the
-/// services that it may need.
+/// services that the checked service may depend on.
 ///
 /// # Errors
-/// Only if its `service.yaml` can't be read. Mistakes in the folder are findings, not errors.
+/// Only if the `service.yaml` can't be read. Mistakes in the folder are findings, not errors.
 pub fn check_service_folder(
     dir: &Path,
     catalog: &Catalog,
@@ -72,7 +72,9 @@ pub fn check_service_folder(
         .as_ref()
         .ok()
         .and_then(|name| Some((name, catalog.service_folder(name)?)));
-    if let (Err(error), true) = (&loaded, findings.is_empty()) {
+    if let Err(error) = &loaded
+        && findings.is_empty()
+    {
         findings.push(descriptor_rules::locate_load_error(
             error,
             &shape.entries,

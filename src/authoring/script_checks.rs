@@ -1,5 +1,5 @@
 //! Checks hooks and other shell scripts without running them: by the shell's parser, and by
-//! ShellCheck if it is there.
+//! ShellCheck if it is installed.
 
 use std::io::{Seek, Write};
 use std::process::{Command, Output};
@@ -9,7 +9,7 @@ use tracing::debug;
 use sdtd_catalog::hook_environment::{HOOK_VARIABLES, members_variable, port_variable};
 use sdtd_inventory::Finding;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::hosts::paths::is_hook_path;
+use sdtd_plan::is_hook_path;
 
 use super::descriptor_shape::suggest_name;
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
@@ -59,7 +59,7 @@ pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
 }
 
 /// Returns a script's syntax error, or else ShellCheck's warnings. Only scripts for `sh` and `bash`
-/// are checked, and only as far as this machine has the programs.
+/// are checked, and a checker that is not installed is skipped.
 pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
     let interpreter = script
         .lines()
@@ -109,8 +109,7 @@ pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
 }
 
 fn run_shellcheck(script: &str) -> Vec<Finding> {
-    // SC2154 is about variables without a value, which hooks often get from a file that they
-    // read.
+    // SC2154 warns of unassigned variables, which hooks often get from a sourced file.
     let options = [
         "--format=gcc",
         "--severity=warning",

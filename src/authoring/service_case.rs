@@ -13,11 +13,10 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId, RoleName};
 use sdtd_packages::PackageSource;
-use sdtd_plan::desired::DesiredFile;
-use sdtd_plan::packages::package_request;
-use sdtd_plan::planner::{assumed_facts, rendered_files};
-use sdtd_plan::transitions::secret_settings::secrets_to_mask;
-use sdtd_plan::{PlanError, PlanInput, plan};
+use sdtd_plan::{
+    DesiredFile, PlanError, PlanInput, assumed_facts, package_request, plan, rendered_files,
+    secrets_to_mask,
+};
 
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 use super::script_checks::find_shell_mistakes;
@@ -28,16 +27,16 @@ use super::template_checks::report_render_error;
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceCase {
-    /// What the case shows.
+    /// A description of what the test case verifies.
     pub about: String,
     /// The inventory's text.
     pub inventory: String,
     /// The host whose files are examined.
     pub host: HostName,
-    /// The memory that hosts report, in MiB; 4096 for those that are not named.
+    /// The memory that hosts report, in MiB; 4096 for hosts that are not listed.
     #[serde(default)]
     pub memory: BTreeMap<HostName, u64>,
-    /// The lines that files must have, by the end of their path.
+    /// The lines that files must have, keyed by a suffix of the file's path.
     #[serde(default)]
     pub expect: BTreeMap<String, Vec<String>>,
 }
@@ -89,7 +88,7 @@ struct CaseCheck<'a, 'f> {
 }
 
 impl CaseCheck<'_, '_> {
-    /// Returns the service's roles that the case has; `None` if it can't be planned.
+    /// Returns the service's roles that the test case covers; `None` if planning fails.
     fn run(&mut self, dir: &Path) -> Option<Vec<RoleName>> {
         let (case, cluster) = self.read_case(dir)?;
         let mut facts = assumed_facts(&cluster);
@@ -156,7 +155,7 @@ impl CaseCheck<'_, '_> {
                 "name one of its hosts".to_owned(),
             ),
             Err(findings) => {
-                // Their lines count from the inventory's beginning, not from the file's.
+                // The findings' line numbers are relative to the embedded inventory.
                 let key_line = span_of_text(self.text, "inventory:").line;
                 for finding in findings {
                     let part = case.inventory.get(finding.span.start..finding.span.end);
@@ -206,7 +205,7 @@ impl CaseCheck<'_, '_> {
         rendered_files(input)
     }
 
-    /// Reports why the case can't be planned: at the template that is wrong, or else at its
+    /// Reports why the case can't be planned: at the faulty template, or else at the case's
     /// inventory.
     fn report_plan_error(&mut self, error: PlanError) {
         match error {
@@ -262,8 +261,7 @@ impl CaseCheck<'_, '_> {
         }
     }
 
-    /// Reports a file that contains one of these secrets although every user of its host can read
-    /// it.
+    /// Reports a world-readable file that contains one of `secrets`.
     fn check_secrets(&mut self, id: &InstanceId, file: &DesiredFile, secrets: &[String]) {
         let is_public = file.mode.ends_with(['4', '5', '6', '7']);
         if !is_public

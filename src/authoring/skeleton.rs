@@ -1,4 +1,4 @@
-//! The first files of a new service, which work as they are.
+//! The scaffold of a new service: files that can be deployed without changes.
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Serde, Value};
@@ -12,10 +12,10 @@ use sdtd_model::id::ServiceName;
 pub struct ServiceSkeleton {
     /// The service's name.
     pub name: ServiceName,
-    /// The Debian package with its program.
+    /// The Debian package that contains the service's program.
     pub package: String,
-    /// The command and its arguments; empty for a sample web server in Python, which the folder
-    /// then has.
+    /// The command and its arguments; if empty, the skeleton includes and runs a sample web server
+    /// in Python.
     pub command: Vec<String>,
     /// The port for clients.
     pub port: u16,
@@ -45,7 +45,7 @@ impl ServiceSkeleton {
             ));
         }
 
-        // The results are templates too, so these have other delimiters.
+        // The generated files are Jinja templates too, so the skeleton uses different delimiters.
         let mut engine = Environment::new();
         engine.set_auto_escape_callback(|_| AutoEscape::None);
         engine.set_syntax(

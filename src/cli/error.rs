@@ -1,8 +1,10 @@
 //! How a command ends if it does not succeed.
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_plan::PlanError;
+use sdtd_run::RunError;
 
 /// The result of a whole command.
 pub type CommandResult = Result<(), CommandError>;
@@ -16,7 +18,7 @@ pub enum CommandError {
     Reported(FailureKind),
     /// The user has answered a question with no.
     Declined,
-    /// A command of the user has failed, and sdtd ends with its exit code.
+    /// A user-supplied command has failed, and sdtd ends with its exit code.
     Exited(u8),
 }
 
@@ -31,7 +33,7 @@ impl CommandError {
         }
     }
 
-    /// Returns the result of a command of the user that has ended with this exit code.
+    /// Returns the result of a user-supplied command that has ended with this exit code.
     pub fn of_exit_code(code: u8) -> CommandResult {
         if code == 0 {
             Ok(())
@@ -44,6 +46,18 @@ impl CommandError {
 impl From<CommandFailure> for CommandError {
     fn from(failure: CommandFailure) -> Self {
         Self::Failed(failure)
+    }
+}
+
+impl From<RunError> for CommandError {
+    fn from(error: RunError) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<PlanError> for CommandError {
+    fn from(error: PlanError) -> Self {
+        Self::Failed(error.into())
     }
 }
 

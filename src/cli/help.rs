@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_takes_one_line_of_80_columns() {
+    fn every_command_summary_fits_in_80_columns() {
         let root = sdtd();
         let help = help_of("sdtd --help");
         for name in visible_commands() {

@@ -1,7 +1,7 @@
 //! The command line: parses the arguments, runs the command, and returns its exit code.
 //!
 //! This file only dispatches. `commands` has the commands, `args` the arguments that they share,
-//! and `context` what they stand on: the inventory, the run and its reporters.
+//! and `context` their shared setup: the inventory, the run and its reporters.
 
 mod args;
 mod commands;
@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 
 use crate::exit_code::exit_code;
@@ -256,7 +256,7 @@ pub fn main() -> ExitCode {
     let code = match runtime.block_on(run_command(&cli)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(CommandError::Exited(code)) => ExitCode::from(code),
-        // The standard output of these holds nothing but the user's data.
+        // `consume` and `shell` reserve stdout for the user's data, even with `--json`.
         Err(failure) if matches!(cli.command, Command::Consume(_) | Command::Shell(_)) => {
             report_error(&cli.global.without_screen(), &failure)
         }

@@ -1,6 +1,6 @@
 //! Helpers for commands that print their results themselves.
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 
 use crate::report::standard_output;

@@ -1,11 +1,11 @@
-//! Decides whether a request may be answered. The rules, in order:
+//! Authenticates and authorizes the dashboard's HTTP requests. The rules, in order:
 //!
 //! 1. `Host` names this server, which stops DNS rebinding.
 //! 2. `Origin`, if present, is this server. A POST must have it, and a header that forms of other
 //!    sites can't set.
-//! 3. The request has the session cookie, which a one-time token buys, or the password (RFC 7617).
+//! 3. The request has the session cookie, issued for a one-time token, or the password (RFC 7617).
 //!    Browsers send cookies to all ports of a host, so a POST with the cookie also needs the
-//!    script's secret. An address that sends wrong passwords has to wait.
+//!    script's secret as a CSRF token. An address that sends wrong passwords is throttled.
 //! 4. The options allow what the route does.
 
 use std::net::{IpAddr, SocketAddr};
@@ -41,7 +41,7 @@ pub struct AccessOptions {
     pub place: DashboardPlace,
     /// The address on which the server listens.
     pub address: SocketAddr,
-    /// Further host names under which it is reached.
+    /// Additional host names that the `Host` header may have.
     pub names: Vec<String>,
     /// The password that may be used instead of a token.
     pub password: Option<String>,
@@ -54,14 +54,14 @@ pub struct AccessOptions {
 /// What a route gives access to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Permission {
-    /// Nothing of the cluster: scripts, styles, and the login.
+    /// No cluster data: only scripts, styles, and the login.
     Anonymous,
     /// The state of the cluster.
     Read,
     /// The logs of instances and of runs, which only the operator's machine can read.
     Logs,
-    /// The report for the dashboards on other hosts. Only their token gives access to it, and to
-    /// nothing else.
+    /// The report for the dashboards on other hosts. It requires the peer token, which grants no
+    /// other permission.
     Peer,
     /// The contents of messages.
     Messages,
@@ -72,7 +72,7 @@ pub(super) enum Permission {
 /// The HTTP status and the message with which a request is refused.
 pub(super) type HttpRefusal = (StatusCode, &'static str);
 
-/// Applies the rules of this module to requests, and holds the secrets for that.
+/// Applies the rules of this module to requests, and holds the token and session secrets.
 pub struct AccessGuard {
     /// What the command line allows.
     pub(super) options: AccessOptions,
@@ -123,8 +123,8 @@ impl AccessGuard {
             .unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Uses up the one-time token and makes a new one; returns the session's `Set-Cookie` value,
-    /// `None` if it is wrong.
+    /// Redeems and rotates the one-time token. Returns the session's `Set-Cookie` value, or `None`
+    /// if the token is wrong.
     pub(super) fn redeem_token(&self, given: &str) -> Option<String> {
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         is_same_secret(given, &token).then(|| {
@@ -193,9 +193,10 @@ impl AccessGuard {
             ));
         }
 
-        match self.allows_permission(permission) {
-            true => Ok(()),
-            false => Err((StatusCode::FORBIDDEN, "This dashboard does not allow that.")),
+        if self.allows_permission(permission) {
+            Ok(())
+        } else {
+            Err((StatusCode::FORBIDDEN, "This dashboard does not allow that."))
         }
     }
 
@@ -212,7 +213,7 @@ impl AccessGuard {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
 
-        // Nobody can rebind an address, so a server that others may reach accepts all.
+        // DNS rebinding needs a host name, so a server that others may reach accepts any IP.
         name == "localhost"
             || address.is_ok_and(|address| address.is_loopback() || !self.uses_login_link())
             || self
@@ -223,7 +224,7 @@ impl AccessGuard {
                 .any(|known| known.eq_ignore_ascii_case(&name))
     }
 
-    /// Whether a request has the right password. Fails if its sender has to wait.
+    /// Whether a request has the right password. Fails if the client is throttled.
     fn has_password(&self, peer: IpAddr, headers: &HeaderMap) -> Result<bool, HttpRefusal> {
         let (Some(password), Some(given)) = (&self.options.password, find_basic_password(headers))
         else {
@@ -248,8 +249,8 @@ impl AccessGuard {
         Ok(is_right)
     }
 
-    /// Returns the client for which a load balancer on a host of the cluster asks. Only the last
-    /// address in the header is from the load balancer.
+    /// Returns the client's address from `X-Forwarded-For` if the peer is a host of the cluster.
+    /// Only the last value is trusted, since the load balancer appended it.
     fn forwarded_client(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
         let names = self
             .cluster_names
@@ -284,7 +285,7 @@ impl AccessGuard {
         is_same_secret(header.unwrap_or_default(), &format!("Bearer {peer_token}"))
     }
 
-    /// The name has the port, since all ports of a host share their cookies.
+    /// The session cookie's name includes the port, since all ports of a host share their cookies.
     fn cookie_name(&self) -> String {
         format!("sdtd-session-{}", self.options.address.port())
     }
@@ -312,7 +313,7 @@ fn generate_secret() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-/// Compares hashes, so that its duration tells nothing about the secrets.
+/// Compares two secrets by their hashes, to prevent timing attacks.
 fn is_same_secret(given: &str, expected: &str) -> bool {
     Sha256::digest(given) == Sha256::digest(expected)
 }

@@ -86,7 +86,12 @@ impl ActionChoices {
             selections: services.chain(instances).collect(),
             roles: connection.scalable_roles.clone(),
             topics: topics.map(|topic| topic.name.clone()).collect(),
-            groups: Vec::from_iter(state.snapshot.groups.iter().map(|one| one.name.clone())),
+            groups: state
+                .snapshot
+                .groups
+                .iter()
+                .map(|group| group.name.clone())
+                .collect(),
             hosts: connection
                 .diagram
                 .hosts

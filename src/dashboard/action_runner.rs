@@ -13,45 +13,46 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 
-use sdtd_drill::drill_run::SelfInvocation;
+use sdtd_drill::SelfInvocation;
 use sdtd_model::format::shell::quote_if_needed;
 
 use crate::report::{ANSWERS_VARIABLE, FILTER_VARIABLE, Question};
 
-/// The most bytes of output that are kept; the run's log has all of it.
-const OUTPUT_LIMIT: usize = 1 << 20;
+/// The size of the buffered tail of an action's output; the run's log has the full output.
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
 /// What the page shows of an action.
 #[derive(Debug, Serialize)]
 pub(super) struct ActionProgress {
     /// The equivalent command line.
     pub command: String,
-    /// The child's process ID, with which the ID of its run ends.
+    /// The child's process ID, which is also the suffix of its run ID.
     pub pid: u32,
-    /// What it has printed, without the open question.
+    /// The child's output, without the open question.
     pub output: String,
     /// The question that waits for an answer.
     pub question: Option<OpenQuestion>,
-    /// Whether it was asked to stop.
+    /// Whether the action was asked to stop.
     pub is_stopping: bool,
-    /// Its exit code, once it has ended; -1 if a signal ended it.
+    /// The child's exit code once it has exited; -1 if a signal killed it.
     pub exit: Option<i32>,
 }
 
 /// A question that waits for the user.
 #[derive(Debug, Serialize)]
 pub(super) struct OpenQuestion {
-    /// What an answer must name, so that an old page can't confirm a plan that it has not shown.
+    /// The ID that an answer must include, so that a stale page can't confirm a plan it never
+    /// showed.
     pub id: String,
     pub text: String,
-    /// Whether yes or no answers it; else the user types a text.
+    /// Whether this is a yes/no question rather than a free-text prompt.
     pub is_yes_no: bool,
 }
 
 struct ActionProcess {
     command: String,
     child: Child,
-    /// `None` once it was asked to stop.
+    /// The child's stdin; `None` once the action was asked to stop.
     input: Option<ChildStdin>,
     output: Vec<u8>,
     answer_count: usize,
@@ -144,7 +145,7 @@ impl ActionRunner {
         command.env(ANSWERS_VARIABLE, "1").env("NO_COLOR", "1");
         command.env_remove(FILTER_VARIABLE);
         command.envs(invocation.sudo_keyring.child_environment());
-        // Ctrl-C for the dashboard must not reach it.
+        // In its own process group, the child does not get the dashboard's Ctrl-C.
         command
             .process_group(0)
             .stdin(Stdio::piped())
@@ -166,7 +167,7 @@ impl ActionRunner {
             while let Ok(length @ 1..) = reader.read(&mut buffer) {
                 let output = &mut lock_mutex(&process).output;
                 output.extend(&buffer[..length]);
-                output.drain(..output.len().saturating_sub(OUTPUT_LIMIT));
+                output.drain(..output.len().saturating_sub(MAX_OUTPUT_BYTES));
             }
         });
         Ok(())
@@ -226,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_record_at_the_end_is_an_open_question() {
+    fn only_a_trailing_question_record_is_open() {
         let question = Question {
             text: "Continue?".to_owned(),
             is_yes_no: true,

@@ -1,22 +1,20 @@
-//! Lets the dashboards on the hosts take turns with the [`AlertSender`] that `sdtd watch` has too.
+//! Elects the dashboard that sends alerts, through the same [`AlertSender`] as `sdtd watch`.
 //!
-//! 1. Every dashboard tracks all alerts. The first one that answers and is willing sends them, one
-//!    each second.
-//! 2. Each saves and reports what was sent, so one that takes over neither repeats an alert nor
-//!    forgets its end.
-//! 3. A dashboard is not willing while it starts, nor for a while after a failure, so the next one
-//!    tries.
-//! 4. One that reaches no peer may be cut off itself, and would call them all dead as soon as its
-//!    link returns. So it is only willing a while after it has reached the webhook's server.
+//! 1. Every dashboard tracks all alerts. The first reachable dashboard that is eligible
+//!    (`is_willing`) sends them, one per second.
+//! 2. Every dashboard persists and shares the sent notifications, so after a failover the new
+//!    sender neither repeats an alert nor misses its resolution.
+//! 3. A dashboard is ineligible during startup and for a while after a failed delivery, so that the
+//!    next dashboard takes over.
+//! 4. A dashboard that reaches no peer may itself be partitioned, and would report all peers dead
+//!    as soon as its link returns. So it is eligible only a while after reaching the webhook.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sdtd_model::unix_time_seconds;
-use sdtd_monitor::ClusterSnapshot;
-use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::alerts::{AlertChange, AlertTracker, OpenAlerts};
+use sdtd_monitor::{AlertChange, AlertKind, AlertTracker, ClusterSnapshot, OpenAlerts};
 
 use crate::report::notification::{AlertNotification, AlertSender};
 use crate::report::print_note;
@@ -25,26 +23,26 @@ use super::peers::PeerDashboards;
 use super::sender_state::SenderState;
 use super::shared_state::Dashboard;
 
-/// How long a dashboard is not willing after its start or a failure. Until then, its samples may be
-/// missing or stale.
-const PAUSE: Duration = Duration::from_secs(10);
-/// How long it must have been its turn before it sends, so that the previous sender has noticed and
-/// reported.
-const HANDOVER: Duration = Duration::from_secs(3);
-/// The seconds that a dashboard must have watched before it can tell that a disk or a group has
-/// stopped its trend.
+/// How long a dashboard is ineligible to send alerts after startup or a failure. Until then, its
+/// samples may be missing or stale.
+const INELIGIBLE_PERIOD: Duration = Duration::from_secs(10);
+/// How long a dashboard waits after becoming the sender, so that the previous sender can notice the
+/// handover and report its last notifications.
+const HANDOVER_DELAY: Duration = Duration::from_secs(3);
+/// How many seconds of samples a dashboard needs before it may resolve an alert on a trend, such as
+/// a filling disk or a growing consumer lag.
 const TREND_WINDOW_S: u64 = 1800;
 
 /// Where a dashboard sends alerts, when, and where it remembers them.
 pub struct AlertSettings {
-    /// Where they are sent, and when.
+    /// The destination and the delay of alerts.
     pub sender: AlertSender,
     /// The file with the messages that were sent.
     pub messages_file: PathBuf,
 }
 
-/// Sends one alert's begin or end each second while it is this dashboard's turn, and saves what all
-/// dashboards have sent.
+/// Sends one firing or resolved alert per second while this dashboard is the sender, and persists
+/// the notifications that any dashboard has sent.
 pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
     let AlertSettings {
         sender,
@@ -59,7 +57,7 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
     loop {
         let state = dashboard.current_state();
         if let Some(connection) = &state.connection {
-            let is_alone = connection.peers.are_all_hosts_silent();
+            let is_alone = connection.peers.are_all_hosts_unreachable();
             if let Err(cause) = duty.check_uplink(is_alone).await {
                 dashboard
                     .sender_state
@@ -92,11 +90,11 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
 struct AlertDuty {
     tracker: AlertTracker,
     sender: AlertSender,
-    /// In seconds since 1970.
+    /// When this dashboard started, in Unix seconds.
     started: u64,
     paused_until: Instant,
     turn_began: Instant,
-    /// Whether it has reached the webhook's server since a peer last answered or a message failed.
+    /// Whether the webhook's server was reached since a peer last responded or a delivery failed.
     has_uplink: bool,
 }
 
@@ -106,7 +104,7 @@ impl AlertDuty {
             tracker: AlertTracker::default(),
             sender,
             started: unix_time_seconds(),
-            paused_until: Instant::now() + PAUSE,
+            paused_until: Instant::now() + INELIGIBLE_PERIOD,
             turn_began: Instant::now(),
             has_uplink: false,
         }
@@ -115,7 +113,7 @@ impl AlertDuty {
     /// Pauses a dashboard that reaches no peer, until it has reached the webhook's server.
     ///
     /// # Errors
-    /// If it tried that server in vain.
+    /// If the webhook's server is unreachable.
     async fn check_uplink(&mut self, is_alone: bool) -> anyhow::Result<()> {
         self.has_uplink &= is_alone;
         if !is_alone || self.has_uplink {
@@ -123,7 +121,7 @@ impl AlertDuty {
         }
         let result = self.sender.reach_webhook().await;
         self.has_uplink = result.is_ok();
-        self.paused_until = Instant::now() + PAUSE;
+        self.paused_until = Instant::now() + INELIGIBLE_PERIOD;
         result
     }
 
@@ -141,11 +139,11 @@ impl AlertDuty {
         if !is_willing || peers.has_earlier_sender() {
             self.turn_began = now;
         }
-        now >= self.turn_began + HANDOVER
+        now >= self.turn_began + HANDOVER_DELAY
     }
 
-    /// Returns the next begin or end to send. Alerts that runs cause are skipped during a run, and
-    /// the end of a trend is held back until this dashboard has watched long enough to tell.
+    /// Returns the next firing or resolved alert to send. Alerts that runs cause are skipped during
+    /// a run, and a trend alert is not resolved until this dashboard has sampled long enough.
     fn find_next_alert_change(
         &mut self,
         snapshot: &ClusterSnapshot,
@@ -190,7 +188,7 @@ impl AlertDuty {
             }
             Some(cause) => {
                 print_note(&format!("not sent, since {cause}: {text}"));
-                self.paused_until = Instant::now() + PAUSE;
+                self.paused_until = Instant::now() + INELIGIBLE_PERIOD;
                 self.has_uplink = false;
             }
         }
@@ -212,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dashboard_without_peers_pauses_until_after_it_has_reached_the_webhook() {
+    async fn isolated_dashboard_pauses_until_webhook_is_reachable() {
         // Bound but not listening, the port refuses connections.
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -226,7 +224,7 @@ mod tests {
         assert!(is_paused_by_check(&mut duty, true).await);
         assert!(is_paused_by_check(&mut duty, true).await);
 
-        // Any answer will do, also this server's 404.
+        // Any HTTP response counts as reachable, even this server's 404.
         let server = axum::serve(socket.listen(8).unwrap(), axum::Router::new());
         tokio::spawn(server.into_future());
         assert!(is_paused_by_check(&mut duty, true).await);

@@ -5,20 +5,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use sdtd_model::ChartSpec;
-use sdtd_traffic::value_chart::ValueChart;
+use sdtd_traffic::ValueChart;
 
 /// The charts that are being fed.
 #[derive(Default)]
 pub(super) struct ChartFeeds(Mutex<BTreeMap<ChartSpec, Arc<ChartFeed>>>);
 
-/// A chart, and how far its consumer has come.
+/// A chart with its consumer's offsets.
 pub(super) struct ChartFeed(Mutex<FeedState>);
 
 pub(super) struct FeedState {
     pub chart: ValueChart,
-    /// Why it reads nothing, or not all partitions; empty if all is well.
+    /// Why the consumer can't read some or all partitions; empty if it can.
     pub problem: String,
-    /// When a page last took its points.
+    /// When a page last fetched the chart's points.
     pub viewed_at: Instant,
     /// The next offset in each partition.
     pub offsets: BTreeMap<i32, i64>,

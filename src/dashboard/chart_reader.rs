@@ -1,9 +1,9 @@
 //! Reads topics into the charts that pages show.
 //!
-//! 1. A chart has one consumer, however many pages show it. It ends soon after the last one closes.
+//! 1. A chart has one consumer, however many pages show it. It stops soon after all are closed.
 //! 2. The consumer begins at the start of the window, but with no more than 100,000 messages.
-//! 3. If it falls behind, it goes on at the end of the topic: a chart shows the present. The
-//!    messages in between are counted.
+//! 3. A lagging consumer seeks to the end of the topic, since a chart shows the present. The
+//!    skipped messages are counted.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -18,22 +18,21 @@ use sdtd_driver::messaging::{
     TopicPartition,
 };
 use sdtd_model::{ChartSpec, StopSignal};
-use sdtd_traffic::quantities::now_ms;
-use sdtd_traffic::value_chart::ValueChart;
+use sdtd_traffic::{ValueChart, now_ms};
 
 use super::chart_feeds::ChartFeed;
 use super::message_search::PARTITION_TIMEOUT;
 use super::shared_state::Dashboard;
 
-/// The most charts at a time; each buffers a response of every broker.
-const MOST_FEEDS: usize = 16;
+/// The maximum number of open charts; each buffers one fetch response per broker.
+const MAX_FEEDS: usize = 16;
 /// How long a chart is kept without a page, so that a reload finds it.
 const LINGER: Duration = Duration::from_secs(10);
-/// The most messages of the past that are read.
-const MOST_PAST_MESSAGES: i64 = 100_000;
-/// The lag in messages from which a consumer that does not catch up skips.
-const LONGEST_LAG: i64 = 10_000;
-/// How often the lag is looked at, and how long the pause after a failure is.
+/// The maximum number of stored messages that a new consumer reads to backfill its chart.
+const MAX_BACKFILL_MESSAGES: i64 = 100_000;
+/// The lag in messages above which a consumer that is not catching up seeks to the end.
+const MAX_LAG: i64 = 10_000;
+/// How often the consumer's lag is checked; also the retry delay after a failure.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the feed of a chart, and starts it if it does not run.
@@ -49,7 +48,7 @@ pub(super) fn open_feed(
         feed.lock().viewed_at = Instant::now();
         return Ok(Arc::clone(feed));
     }
-    if feeds.len() >= MOST_FEEDS {
+    if feeds.len() >= MAX_FEEDS {
         return Err("too many charts are open in other tabs");
     }
 
@@ -91,30 +90,33 @@ impl FeedReader {
     }
 
     async fn read_forever(&self) {
-        let mut most_past = MOST_PAST_MESSAGES;
+        let mut backfill_limit = MAX_BACKFILL_MESSAGES;
         loop {
-            most_past = match self.follow_topic(most_past).await {
-                Ok(most_past) => most_past,
+            backfill_limit = match self.follow_topic(backfill_limit).await {
+                Ok(backfill_limit) => backfill_limit,
                 Err(cause) => {
                     debug!(topic = self.spec.topic, cause, "a chart gets no messages");
                     self.feed.lock().problem = cause;
                     tokio::time::sleep(CHECK_INTERVAL).await;
-                    MOST_PAST_MESSAGES
+                    MAX_BACKFILL_MESSAGES
                 }
             };
         }
     }
 
-    /// Reads up to `most_past` stored messages and then new ones, until the consumer must be
-    /// replaced. Returns `most_past` for the next one.
-    async fn follow_topic(&self, most_past: i64) -> Result<i64, String> {
+    /// Reads up to `backfill_limit` stored messages and then new ones, until the consumer must be
+    /// replaced. Returns the next consumer's backfill limit.
+    async fn follow_topic(&self, backfill_limit: i64) -> Result<i64, String> {
         let client = self.dashboard.message_client()?;
-        let topics = client.list_topics().await.map_err(|one| one.cause)?;
+        let topics = client
+            .list_topics()
+            .await
+            .map_err(|problem| problem.cause)?;
         let topic = topics.iter().find(|topic| topic.name == self.spec.topic);
         let topic = topic.ok_or_else(|| format!("there is no topic `{}`", self.spec.topic))?;
 
         self.rewind_truncated_partitions(&*client, topic).await;
-        let partitions = self.choose_offsets(&*client, topic, most_past).await;
+        let partitions = self.choose_offsets(&*client, topic, backfill_limit).await;
         let options = ConsumerOptions {
             topic: topic.name.clone(),
             partitions: PartitionSelection::Resumed(partitions),
@@ -130,12 +132,12 @@ impl FeedReader {
             ended = client.consume(&options, &mut sink) => {
                 Err(ended.err().map(|problem| problem.cause).unwrap_or_default())
             }
-            most_past = self.wait_until_outdated(&client, topic.partitions.len()) => Ok(most_past),
+            backfill_limit = self.wait_until_outdated(&client, topic.partitions.len()) => Ok(backfill_limit),
         }
     }
 
-    /// Goes back to the first message that is newer than all that were read. It lies before the
-    /// chart's offset if the partition has lost its end, and new messages got those offsets.
+    /// Rewinds to the first message that is newer than any read so far. That message precedes the
+    /// chart's offset if the partition's log was truncated and new messages reused the offsets.
     async fn rewind_truncated_partitions(&self, client: &dyn MessageClient, topic: &TopicInfo) {
         let newest_times_ms = self.feed.lock().newest_times_ms.clone();
         for partition in &topic.partitions {
@@ -158,13 +160,13 @@ impl FeedReader {
         }
     }
 
-    /// Returns the offset to begin at in each partition whose leader answers, and counts the
+    /// Returns the offset to begin at in each partition whose leader responds, and counts the
     /// messages that this leaves unread.
     async fn choose_offsets(
         &self,
         client: &dyn MessageClient,
         topic: &TopicInfo,
-        most_past: i64,
+        backfill_limit: i64,
     ) -> BTreeMap<i32, Option<i64>> {
         let window_start = self.feed.lock().chart.window_start_ms(now_ms());
         let starts = find_offsets(client, topic, LogPosition::Time(window_start)).await;
@@ -180,13 +182,14 @@ impl FeedReader {
         }
 
         // Each partition gets its share, so that all reach about as far back.
-        let total = wanted.values().sum::<i64>().max(most_past).max(1);
+        let total = wanted.values().sum::<i64>().max(backfill_limit).max(1);
         for (index, count) in wanted {
-            let taken = (i128::from(count) * i128::from(most_past) / i128::from(total)) as i64;
+            let taken = (i128::from(count) * i128::from(backfill_limit) / i128::from(total)) as i64;
             state.chart.counts.unread += (count - taken).unsigned_abs();
             state.offsets.insert(index, ends[&index] - taken);
             if taken < count {
-                // The skipped messages are newer than those that were read, and no sign of a loss.
+                // The skipped messages are newer than those read. Forget the timestamp, so that
+                // they are not mistaken for a log truncation.
                 state.newest_times_ms.remove(&index);
             }
         }
@@ -197,8 +200,8 @@ impl FeedReader {
             .collect()
     }
 
-    /// Waits until the consumer falls behind, the topic changes, or the dashboard has connected
-    /// anew. Returns how many stored messages the next consumer may read.
+    /// Waits until the consumer falls behind, the topic changes, or the dashboard has
+    /// reconnected. Returns how many stored messages the next consumer may read.
     async fn wait_until_outdated(&self, client: &Arc<dyn MessageClient>, partitions: usize) -> i64 {
         let mut earlier_lag = i64::MAX;
         loop {
@@ -207,11 +210,11 @@ impl FeedReader {
             let topics = &cluster.snapshot.topics;
             let topic = topics.iter().find(|topic| topic.name == self.spec.topic);
             let present_client = self.dashboard.message_client();
-            let is_connected = present_client.is_ok_and(|one| Arc::ptr_eq(&one, client));
+            let is_connected = present_client.is_ok_and(|current| Arc::ptr_eq(&current, client));
             let Some(topic) =
-                topic.filter(|one| is_connected && one.partitions.len() == partitions)
+                topic.filter(|topic| is_connected && topic.partitions.len() == partitions)
             else {
-                return MOST_PAST_MESSAGES;
+                return MAX_BACKFILL_MESSAGES;
             };
 
             let state = self.feed.lock();
@@ -219,12 +222,12 @@ impl FeedReader {
                 Some(partition.offsets.as_ref()?.end - state.offsets.get(&partition.info.index)?)
             });
             let lag = lags.sum();
-            if lag > LONGEST_LAG && lag >= earlier_lag {
+            if lag > MAX_LAG && lag >= earlier_lag {
                 return 0;
             }
-            // A new consumer says again which partitions are unavailable, if they still are.
+            // Restart to clear the problem; the new consumer reports it again if it persists.
             if !state.problem.is_empty() {
-                return MOST_PAST_MESSAGES;
+                return MAX_BACKFILL_MESSAGES;
             }
             earlier_lag = lag;
         }

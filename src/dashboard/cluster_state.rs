@@ -8,17 +8,15 @@ use std::sync::{Arc, OnceLock};
 use tracing::trace;
 
 use sdtd_catalog::descriptor::DriverAction;
-use sdtd_drill::drill_spec::DrillSpec;
+use sdtd_drill::DrillSpec;
 use sdtd_driver::messaging::MessageClient;
 use sdtd_model::ChartSpec;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::alerts::{Alert, AlertTracker};
-use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
-use sdtd_monitor::timeline::ClusterTimeline;
-use sdtd_monitor::{ClusterSnapshot, Collector};
-use sdtd_plan::check::exposure::Exposure;
-use sdtd_plan::view::diagram::Diagram;
+use sdtd_monitor::{
+    Alert, AlertKind, AlertTracker, ClusterSnapshot, ClusterTimeline, Collector, ExitDiagnosis,
+    diagnose_exit,
+};
+use sdtd_plan::{Diagram, Exposure};
 
 use sdtd_run::verify::Prober;
 
@@ -27,10 +25,10 @@ use crate::report::{PastRun, SecretMask, list_logs, summarize_run};
 use super::peers::PeerDashboards;
 
 /// The number of runs that are listed.
-const RUN_COUNT: usize = 50;
+const MAX_LISTED_RUNS: usize = 50;
 /// The seconds after which a condition that also occurs in normal work is shown, such as a new
 /// topic without a leader.
-const SETTLING_S: u64 = 6;
+const DEBOUNCE_S: u64 = 6;
 
 /// A dashboard's connections to a cluster, and everything about the cluster that only a run of sdtd
 /// changes.
@@ -50,7 +48,7 @@ pub struct ClusterConnection {
     pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The services, hosts and connections.
     pub diagram: Diagram,
-    /// Who can do what without a login.
+    /// The access that is possible without authentication.
     pub exposures: Vec<Exposure>,
     /// The roles that can be scaled, as `service.role`.
     pub scalable_roles: Vec<String>,
@@ -65,14 +63,14 @@ pub struct ClusterConnection {
 /// The cluster at one moment, as pages show it.
 #[derive(Default)]
 pub(super) struct ClusterState {
-    /// `None` until the hosts have been asked for the first time.
+    /// `None` until the hosts have been queried for the first time.
     pub connection: Option<Arc<ClusterConnection>>,
     pub snapshot: ClusterSnapshot,
-    /// What is wrong, causes first.
+    /// The active alerts, root causes first.
     pub alerts: Vec<Alert>,
     /// Why instances are down, by the key of their alert.
     pub diagnoses: BTreeMap<String, ExitDiagnosis>,
-    /// Those of the diagnoses that this dashboard has made itself.
+    /// The subset of `diagnoses` that this dashboard made itself.
     pub own_diagnoses: BTreeMap<String, ExitDiagnosis>,
     /// The memory that was planned for the instances of each host, in MiB.
     pub planned_memory_mb: BTreeMap<HostName, u64>,
@@ -83,7 +81,9 @@ pub(super) struct ClusterState {
 impl ClusterState {
     /// Returns the inventory's charts; none before the dashboard is connected.
     pub fn charts(&self) -> &[ChartSpec] {
-        self.connection.as_ref().map_or(&[], |one| &one.charts)
+        self.connection
+            .as_ref()
+            .map_or(&[], |connection| &connection.charts)
     }
 }
 
@@ -94,7 +94,7 @@ pub(super) struct StateBuilder {
     /// Whether diagnoses have lines of logs.
     pub reads_logs: bool,
     tracker: AlertTracker,
-    /// The cell of each diagnosis is empty while the host is being asked.
+    /// The cell of each diagnosis is empty while the host is being queried.
     diagnoses: BTreeMap<String, Arc<OnceLock<ExitDiagnosis>>>,
     /// The summary of each log, with the length of the file that it was read from.
     runs: BTreeMap<PathBuf, (u64, Option<PastRun>)>,
@@ -117,7 +117,7 @@ impl StateBuilder {
         timeline.add_snapshot(&snapshot, now);
         self.tracker.add_snapshot(&snapshot, now);
 
-        // An outage is shown at once, and so are its effects. Other alerts must have lasted.
+        // An outage and its effects are shown immediately. Other alerts are debounced.
         let mut alerts = self.tracker.current_alerts().to_vec();
         let has_outage = alerts.iter().any(|alert| alert.kind.is_outage());
         alerts.retain(|alert| {
@@ -128,7 +128,7 @@ impl StateBuilder {
                 kind @ (AlertKind::GroupFallsBehind | AlertKind::HostOverloaded) => {
                     kind.definition().delay_s
                 }
-                _ => SETTLING_S,
+                _ => DEBOUNCE_S,
             };
             alert.has_lasted(delay_s, now)
         });
@@ -161,7 +161,7 @@ impl StateBuilder {
         let logs = list_logs(state_folder)
             .inspect_err(|error| trace!(%error, "could not list the logs of runs"))
             .unwrap_or_default();
-        for log in logs.into_iter().rev().take(RUN_COUNT) {
+        for log in logs.into_iter().rev().take(MAX_LISTED_RUNS) {
             let length = log.metadata().map_or(0, |metadata| metadata.len());
             let known = previous.remove(&log).filter(|(known, _)| *known == length);
             let summary = known.unwrap_or_else(|| (length, summarize_run(log.clone())));
@@ -169,7 +169,7 @@ impl StateBuilder {
         }
     }
 
-    /// Starts to diagnose newly down instances, forgets recovered ones, and returns the answers so
+    /// Starts to diagnose newly down instances, forgets recovered ones, and returns the results so
     /// far by alert key.
     fn collect_diagnoses(
         &mut self,
@@ -199,8 +199,8 @@ impl StateBuilder {
     }
 }
 
-/// Starts a task that asks why an instance is down, and returns the cell for its answer, in which
-/// secrets are masked.
+/// Starts a task that diagnoses why an instance is down, and returns the cell for its result, in
+/// which secrets are masked.
 fn start_diagnosis(prober: &Prober, instance: &str) -> Arc<OnceLock<ExitDiagnosis>> {
     let cell = Arc::new(OnceLock::new());
     let instance = prober

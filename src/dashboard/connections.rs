@@ -1,7 +1,7 @@
-//! Accepts connections, so that strangers can use up neither the memory nor the places.
+//! Accepts HTTP connections, with limits so that clients can't exhaust memory or connection slots.
 //!
-//! 1. The headers of a request must be short, and arrive soon. That ends idle connections too.
-//! 2. When all places are taken, the address with the most connections loses its oldest one.
+//! 1. Request headers have a size limit and a read timeout, which also closes idle connections.
+//! 2. At the connection limit, the address with the most connections loses its oldest one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,10 +19,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tracing::debug;
 
-const MOST_CONNECTIONS: usize = 256;
-const HEADERS_WITHIN: Duration = Duration::from_secs(10);
-/// The most bytes that a request may have in its headers, and in its body.
-pub(super) const LONGEST_PART: usize = 32 * 1024;
+const MAX_CONNECTIONS: usize = 256;
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The size limit in bytes for a request's headers, and separately for its body.
+pub(super) const MAX_REQUEST_PART_BYTES: usize = 32 * 1024;
 
 /// Serves a router for ever. Each request has its peer's address as a `ConnectInfo<IpAddr>`.
 pub(super) async fn serve_connections(mut listener: TcpListener, router: Router) -> ! {
@@ -35,7 +35,7 @@ pub(super) async fn serve_connections(mut listener: TcpListener, router: Router)
             tasks.retain(|task| !task.is_finished());
             !tasks.is_empty()
         });
-        if open.values().map(Vec::len).sum::<usize>() >= MOST_CONNECTIONS
+        if open.values().map(Vec::len).sum::<usize>() >= MAX_CONNECTIONS
             && let Some(tasks) = open.values_mut().max_by_key(|tasks| tasks.len())
         {
             tasks.remove(0).abort();
@@ -55,8 +55,8 @@ async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) {
 
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADERS_WITHIN)
-        .max_buf_size(LONGEST_PART)
+        .header_read_timeout(HEADER_READ_TIMEOUT)
+        .max_buf_size(MAX_REQUEST_PART_BYTES)
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(error) = served {

@@ -1,19 +1,19 @@
-//! Lays out JSON for people.
+//! Pretty-prints JSON.
 //!
 //! It works on the text. A parsed value would lose what a reader may be looking for: the digits of
 //! a long number, the order of fields, and a field that is there twice.
 
 use serde::de::IgnoredAny;
 
-use sdtd_traffic::message_text::write_escaped;
+use sdtd_traffic::write_escaped;
 
-/// The most characters of an object or array that stays on one line.
+/// An object or array of at most this many characters stays on one line.
 const LINE_WIDTH: usize = 70;
 
 /// Returns an object or array with a line for each field, unless it is short, and with characters
 /// instead of escapes such as `\u00c9`. `None` for anything else.
 pub(super) fn lay_out_json(bytes: &[u8]) -> Option<String> {
-    // Unlike a parsed value, this has no limit of depth.
+    // `IgnoredAny` has no recursion limit, so bound the nesting by counting opening brackets.
     let depth = bytes.iter().filter(|byte| b"[{".contains(byte)).count();
     serde_json::from_slice::<IgnoredAny>(bytes).ok()?;
     let mut rest = str::from_utf8(bytes).ok()?.trim();
@@ -72,17 +72,17 @@ fn take_string(rest: &mut &str) -> String {
     let (written, after) = rest.split_at(end.map_or(rest.len(), |end| end + 2));
     *rest = after;
 
-    // Half of a surrogate pair is no character, and stays an escape.
+    // A lone surrogate can't be decoded, so such a string keeps its escapes.
     let decoded = serde_json::from_str::<String>(written).map(serde_json::Value::from);
     let plain = decoded.map_or_else(|_| written.to_owned(), |text| text.to_string());
 
-    // JSON leaves invisible characters as they are, such as those that reverse a text.
+    // JSON does not escape invisible characters such as bidi overrides, so escape them here.
     let parts = plain.split('\\').map(|part| {
         let mut shown = String::new();
         write_escaped(part.as_bytes(), &mut shown);
         shown
     });
-    Vec::from_iter(parts).join("\\")
+    parts.collect::<Vec<_>>().join("\\")
 }
 
 #[cfg(test)]
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_order_stay_and_escapes_become_characters() {
+    fn layout_preserves_numbers_and_order_and_decodes_escapes() {
         let json = r#"{"z":123456789012345678901234567890.10 ,"name" : "\u00c9glise \"St\" \\","at":{"a":[1, { }],"b":null}}"#;
         let expected = r#"{
   "z": 123456789012345678901234567890.10,
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_left_alone() {
+    fn scalars_and_invalid_or_deep_json_are_not_laid_out() {
         let deep = "[".repeat(900) + &"]".repeat(900);
         for text in ["", "7", "{\"a\":", "{} x", &deep] {
             assert_eq!(lay_out_json(text.as_bytes()), None);

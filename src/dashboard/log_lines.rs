@@ -10,8 +10,8 @@ use minijinja::context;
 use minijinja::value::Value;
 use serde::Deserialize;
 
-use sdtd_monitor::instance_logs::fetch_log_lines;
-use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_monitor::fetch_log_lines;
+use sdtd_plan::InstanceSelection;
 use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
@@ -35,8 +35,8 @@ pub(super) struct LogQuery {
     contains: String,
 }
 
-/// Fetches the selected instances' logs, and answers with their last lines that contain the query's
-/// text, as HTML. It takes 3 seconds at most, whichever host is dead.
+/// Fetches the selected instances' logs, and responds with their last lines that contain the
+/// query's text, as HTML. It takes 3 seconds at most, even if hosts are down.
 pub(super) async fn send_log_lines(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<LogQuery>,
@@ -44,9 +44,12 @@ pub(super) async fn send_log_lines(
 ) -> Html<String> {
     let mut logs = Vec::new();
     if let Some(connection) = dashboard.current_state().connection.clone() {
-        let selection = InstanceSelection(Vec::from_iter(
-            (!query.only.is_empty()).then_some(query.only),
-        ));
+        let selection = InstanceSelection(
+            (!query.only.is_empty())
+                .then_some(query.only)
+                .into_iter()
+                .collect(),
+        );
         let members = connection.prober.view.members.iter();
         let instances: Vec<&InstanceView> = members
             .filter(|member| selection.includes(member))
@@ -68,8 +71,8 @@ pub(super) async fn send_log_lines(
     ))
 }
 
-/// Returns the last `count` lines of an instance's log that contain a text, in any case; or the
-/// error.
+/// Returns the last `count` lines of an instance's log that contain a string, ignoring case, or
+/// else the error.
 async fn read_log_values(
     prober: &Prober,
     instance: &InstanceView,
@@ -83,7 +86,7 @@ async fn read_log_values(
     };
     let id = instance.id.to_string();
     match fetch_log_lines(prober, instance, read_count).await {
-        Err(error) => context! { id, error },
+        Err(error) => context! { id, error => error.to_string() },
         Ok(lines) => {
             // Masked first, or a search could guess a secret letter by letter.
             let text = SecretMask::default().mask_text(&lines.join("\n"));
@@ -95,7 +98,7 @@ async fn read_log_values(
             let shown = found[found.len().saturating_sub(count)..]
                 .iter()
                 .map(|line| format!("{:.2000}", remove_control_characters(line)));
-            context! { id, lines => Value::from_iter(shown) }
+            context! { id, lines => shown.collect::<Value>() }
         }
     }
 }

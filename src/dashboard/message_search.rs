@@ -1,10 +1,10 @@
 //! Searches and follows the messages of a topic for the page `messages`.
 //!
-//! 1. Messages are hostile text: they are escaped, and cut after 2 kB. JSON is only laid out: its
+//! 1. Messages are untrusted: they are escaped, and cut after 2 kB. JSON is only laid out: its
 //!    numbers and the order of its fields stay as they are.
 //! 2. A search keeps only its hits, and ends after 100 of them; it says where it stopped, and can
 //!    go on from there.
-//! 3. It ends when the browser stops listening.
+//! 3. A search ends when the browser disconnects.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,19 +26,17 @@ use sdtd_driver::messaging::{
     ConsumerOptions, LogPosition, MessageClient, MessageSink, PartitionSelection, StoredMessage,
 };
 use sdtd_model::StopSignal;
-use sdtd_traffic::message_filter::{FilterVerdict, MessageFilter};
-use sdtd_traffic::message_text::write_escaped;
-use sdtd_traffic::quantities::parse_position;
+use sdtd_traffic::{FilterVerdict, MessageFilter, parse_position, write_escaped};
 
 use super::json_layout::lay_out_json;
 use super::page_renderer::render_template;
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
-/// The hits after which a search stops, and the most that a followed topic shows for each report.
-const HIT_LIMIT: usize = 100;
-/// The bytes of a value that are shown.
-const SHOWN_BYTES: usize = 2000;
+/// A search stops after this many hits; a followed topic shows at most this many per report.
+const MAX_HITS: usize = 100;
+/// Message values are truncated to this many bytes for display.
+const MAX_VALUE_BYTES: usize = 2000;
 /// How often hits and progress are sent.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a partition may be unavailable before it is reported as missing.
@@ -53,7 +51,7 @@ pub(super) struct SearchQuery {
     contains: String,
     /// `FIELD=VALUE`, or several with ` and ` between them.
     field: String,
-    /// A position as `sdtd consume --from` takes it.
+    /// A position as `sdtd consume --from` accepts it.
     from: String,
     follow: bool,
     /// Where an earlier search stopped, as `PARTITION:OFFSET,…`.
@@ -90,7 +88,7 @@ impl SearchQuery {
 
 /// Splits the conditions on fields that a form has in one input, such as `city=lyon and number=3`.
 pub(super) fn split_conditions(text: &str) -> impl Iterator<Item = &str> {
-    // A value may have the word too: only a part with `=` begins another condition.
+    // A value may contain ` and ` too: only a part with `=` begins another condition.
     let joints = text.match_indices(" and ").filter(|(at, word)| {
         let next = text[at + word.len()..].split(" and ").next();
         next.is_some_and(|part| part.contains('='))
@@ -163,7 +161,7 @@ impl SearchSink {
 
     /// Whether a search has the 100 hits that one page shows; never while it follows a topic.
     fn is_page_full(&self) -> bool {
-        !self.query.follow && self.found >= HIT_LIMIT
+        !self.query.follow && self.found >= MAX_HITS
     }
 
     /// Takes the unsent hits, and renders them with the progress as a server-sent event; the last
@@ -207,9 +205,10 @@ impl MessageSink for SearchSink {
         self.not_json += usize::from(verdict == FilterVerdict::NotJson);
         if verdict == FilterVerdict::Match {
             self.found += 1;
-            match self.unsent_hits.len() < HIT_LIMIT {
-                true => self.unsent_hits.push(message_values(message)),
-                false => self.skipped += 1,
+            if self.unsent_hits.len() < MAX_HITS {
+                self.unsent_hits.push(message_values(message));
+            } else {
+                self.skipped += 1;
             }
         }
         if self.is_page_full() {
@@ -219,7 +218,7 @@ impl MessageSink for SearchSink {
         }
     }
 
-    /// Sends a report if one is due and the browser has room for it; else the hits wait for the
+    /// Sends a report if one is due and the event channel has room; else the hits wait for the
     /// next one. Returns `Break` if the browser is gone.
     fn flush(&mut self) -> ControlFlow<()> {
         if self.reported_at.elapsed() >= REPORT_INTERVAL && self.events.capacity() > 0 {
@@ -243,35 +242,35 @@ fn message_values(message: &StoredMessage) -> Value {
     let headers = content.headers.iter().take(10).map(|(name, value)| {
         format!(
             "{}={}",
-            escape_beginning(name, 100),
-            escape_beginning(value.as_deref().unwrap_or_default(), 200)
+            escape_prefix(name, 100),
+            escape_prefix(value.as_deref().unwrap_or_default(), 200)
         )
     });
     context! {
         partition => message.partition,
         offset => message.offset,
         time => content.timestamp_ms / 1000,
-        key => content.key.as_ref().map(|key| escape_beginning(key, 200)),
+        key => content.key.as_ref().map(|key| escape_prefix(key, 200)),
         value => content.value.as_ref().map(|value| {
-            let json = (value.len() <= SHOWN_BYTES).then(|| lay_out_json(value)).flatten();
-            json.unwrap_or_else(|| escape_beginning(value, SHOWN_BYTES))
+            let json = (value.len() <= MAX_VALUE_BYTES).then(|| lay_out_json(value)).flatten();
+            json.unwrap_or_else(|| escape_prefix(value, MAX_VALUE_BYTES))
         }),
         size => content.value_len(),
-        is_cut => content.value_len() > SHOWN_BYTES,
-        headers => Serde(Vec::from_iter(headers)),
+        is_cut => content.value_len() > MAX_VALUE_BYTES,
+        headers => Serde(headers.collect::<Vec<_>>()),
     }
 }
 
 /// Returns the first `limit` bytes as text, with escapes for control characters and invalid UTF-8,
 /// and `…` if cut.
-fn escape_beginning(bytes: &[u8], limit: usize) -> String {
+fn escape_prefix(bytes: &[u8], limit: usize) -> String {
     let mut text = String::new();
     write_escaped(&bytes[..bytes.len().min(limit)], &mut text);
     text + if bytes.len() > limit { "…" } else { "" }
 }
 
 /// Starts a message search, and streams its hits, progress or error as server-sent events; at most
-/// four run at once.
+/// four searches run concurrently.
 pub(super) async fn stream_search(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<SearchQuery>,
@@ -351,7 +350,7 @@ impl MessageSink for FirstMessageSink {
     fn show_note(&mut self, _: &str) {}
 }
 
-/// Reads the message at a topic's partition and offset, and answers with its raw value as a
+/// Reads the message at a topic's partition and offset, and responds with its raw value as a
 /// download, or with 404.
 pub(super) async fn download_message(
     State(dashboard): State<Arc<Dashboard>>,
@@ -399,7 +398,10 @@ mod tests {
     #[test]
     fn conditions_are_split_only_before_another_field() {
         let parts = split_conditions("shop=fish and chips and city=lyon");
-        assert_eq!(Vec::from_iter(parts), ["shop=fish and chips", "city=lyon"]);
+        assert_eq!(
+            parts.collect::<Vec<_>>(),
+            ["shop=fish and chips", "city=lyon"]
+        );
         assert_eq!(split_conditions("").count(), 0);
     }
 }

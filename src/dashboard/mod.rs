@@ -1,9 +1,9 @@
 //! The web server of `sdtd dashboard`, and of the service `dashboard` on the hosts.
 //!
-//! 1. Pages are rendered from the last snapshot, and wait for no host: they answer whatever is
-//!    dead.
+//! 1. Pages are rendered from the last snapshot, and wait for no host: the server responds no
+//!    matter which hosts are down.
 //! 2. Every request passes one check, in `access.rs`. A GET changes nothing.
-//! 3. An action is this program started again, so it has the command line's plan, questions, lock
+//! 3. An action runs sdtd as a child process, so it has the command line's plan, questions, lock
 //!    and history.
 //! 4. All links are relative, and nothing is loaded from other sites.
 //!

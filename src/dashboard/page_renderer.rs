@@ -7,7 +7,7 @@ use minijinja::value::{Kwargs, Value};
 use minijinja::{Environment, State, context};
 
 use sdtd_model::format::shell::quote_if_needed;
-use sdtd_traffic::quantities::{format_local_time, format_size};
+use sdtd_traffic::{format_local_time, format_size};
 
 use crate::report::{format_bytes, format_duration};
 

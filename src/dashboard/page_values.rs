@@ -6,9 +6,9 @@ use minijinja::context;
 use minijinja::value::{Serde, Value};
 use tracing::debug;
 
-use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::timeline::ClusterTimeline;
-use sdtd_monitor::{GroupSnapshot, HostSnapshot, InstanceSnapshot, TopicSnapshot};
+use sdtd_monitor::{
+    AlertKind, ClusterTimeline, GroupSnapshot, HostSnapshot, InstanceSnapshot, TopicSnapshot,
+};
 
 use crate::diagram::{DiagramOverlay, InstanceBadge, to_svg};
 use crate::report::cluster_tables::describe_metric;
@@ -20,7 +20,7 @@ use super::translation::PageLanguage;
 /// An event that the charts mark and the overview lists: a run, or an instance's change of state.
 #[derive(Debug, serde::Serialize)]
 pub(super) struct ChartMark {
-    /// In seconds since 1970.
+    /// When the event happened, in Unix seconds.
     pub time: u64,
     /// `run`, or the kind of an instance's transition.
     kind: String,
@@ -251,7 +251,7 @@ pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value
     }
 }
 
-/// Returns the host of each broker, by its ID as a text.
+/// Returns the host of each broker, keyed by the broker ID as a string.
 pub(super) fn broker_host_values(state: &ClusterState) -> Value {
     let hosts = state.snapshot.brokers.iter().map(|broker| {
         let id = &broker.instance;
@@ -260,7 +260,7 @@ pub(super) fn broker_host_values(state: &ClusterState) -> Value {
             format!("{}{}", id.host, id.name_suffix()),
         )
     });
-    Value::from(Serde(BTreeMap::from_iter(hosts)))
+    Value::from(Serde(hosts.collect::<BTreeMap<_, _>>()))
 }
 
 pub(super) fn connector_values(state: &ClusterState) -> Value {

@@ -14,7 +14,7 @@ use minijinja::value::{Serde, Value};
 use serde_json::json;
 
 use sdtd_model::ChartSpec;
-use sdtd_traffic::quantities::parse_duration;
+use sdtd_traffic::parse_duration;
 
 use super::access::{Permission, find_cookie};
 use super::action_form::ActionChoices;
@@ -28,7 +28,7 @@ use super::page_values::{
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
-/// The name of each page, which is that of its path and its template, and what it gives access to.
+/// Each page's name, which is also its path and template name, and the permission it requires.
 pub(super) const PAGES: [(&str, Permission); 12] = [
     ("overview", Permission::Read),
     ("topics", Permission::Read),
@@ -45,9 +45,9 @@ pub(super) const PAGES: [(&str, Permission); 12] = [
 ];
 
 /// The number of marks that the overview lists.
-const LISTED_MARKS: usize = 12;
+const MAX_LISTED_MARKS: usize = 12;
 
-/// The parameters in a request's address.
+/// The query parameters of a request's URL.
 pub(super) type QueryParameters = BTreeMap<String, String>;
 
 /// Returns the chart that the form on a topic's page asks for; `None` until it has a field.
@@ -56,7 +56,7 @@ pub(super) fn chart_of_query(query: &QueryParameters) -> Option<ChartSpec> {
     let window_s = parse_duration(&text("window")).map(|window| window.as_secs());
     let window_s = window_s
         .ok()
-        .filter(|one| ChartSpec::WINDOWS_S.contains(one));
+        .filter(|seconds| ChartSpec::WINDOWS_S.contains(seconds));
 
     let spec = ChartSpec {
         title: String::new(),
@@ -141,8 +141,11 @@ impl PageRequest {
         match self.page {
             "overview" => {
                 let mut marks = list_marks(state, &self.dashboard.lock_timeline(), language);
-                marks.truncate(LISTED_MARKS);
-                let exposures = state.connection.iter().flat_map(|one| &one.exposures);
+                marks.truncate(MAX_LISTED_MARKS);
+                let exposures = state
+                    .connection
+                    .iter()
+                    .flat_map(|connection| &connection.exposures);
                 context! {
                     exposures => Value::from_iter(exposures.map(ToString::to_string)),
                     hosts => host_values(state, language),
@@ -197,7 +200,7 @@ impl PageRequest {
     }
 }
 
-/// Answers with all points and marks of the charts, as JSON.
+/// Responds with all points and marks of the charts, as JSON.
 pub(super) async fn send_chart_points(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<QueryParameters>,
@@ -217,7 +220,7 @@ pub(super) async fn send_chart_points(
 }
 
 /// Formats the last `count` points of the charts as JSON, with the marks since the first of them.
-/// Each has the rate of the topic that the query names.
+/// Each point has the rate of the topic that the query names.
 fn format_chart_points(
     dashboard: &Dashboard,
     query: &QueryParameters,
@@ -226,16 +229,15 @@ fn format_chart_points(
 ) -> String {
     let state = dashboard.current_state();
     let timeline = dashboard.lock_timeline();
-    let points = Vec::from_iter(
-        timeline
-            .points
-            .range(timeline.points.len().saturating_sub(count)..),
-    );
+    let points: Vec<_> = timeline
+        .points
+        .range(timeline.points.len().saturating_sub(count)..)
+        .collect();
     let mut marks = list_marks(&state, &timeline, language);
     marks.retain(|mark| points.first().is_some_and(|point| mark.time >= point.time));
 
     let rates = timeline.topic_rates(query.get("name").map_or("", String::as_str));
-    let mut points = Vec::from_iter(points.into_iter().map(|point| json!(point)));
+    let mut points: Vec<_> = points.into_iter().map(|point| json!(point)).collect();
     for (point, rate) in points.iter_mut().rev().zip(rates) {
         point["topic"] = json!(rate.map(|rate| (f64::from(rate) * 10.0).round() / 10.0));
     }

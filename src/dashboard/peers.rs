@@ -1,8 +1,8 @@
 //! Exchanges reports with the dashboards on the other hosts. Each samples only its own host, and
 //! needs no SSH.
 //!
-//! A host is down if it does not answer a connection at all. If it refuses or accepts one, only its
-//! dashboard is faulty.
+//! A host counts as down if a TCP connection attempt gets no response. If the host refuses or
+//! accepts the connection but gives no report, only its dashboard is faulty.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,32 +19,31 @@ use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan_model::InstanceView;
 
-use sdtd_monitor::instance_logs::ExitDiagnosis;
 use sdtd_monitor::{
-    HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState, ProcessUsage,
+    ExitDiagnosis, HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState,
+    ProcessUsage,
 };
 use sdtd_run::verify::{HttpRequest, Prober};
 
 use super::sender_state::SenderState;
 
-/// The path of the route at which a dashboard answers with its [`PeerReport`].
+/// The path of the route at which a dashboard serves its [`PeerReport`].
 pub(super) const REPORT_PATH: &str = "/peer-report";
-/// How long a host may take to accept a connection. TCP repeats a lost first packet after one
-/// second.
-const CONNECT_WITHIN: Duration = Duration::from_millis(1500);
-/// How long a dashboard may take to answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-/// The most bytes of an answer that are read.
-const ANSWER_LIMIT: usize = 4 << 20;
-/// How often the numbers are fetched that only Prometheus gets. They are ten times the rest of a
-/// report.
+/// How long a host may take to accept a connection. TCP retransmits a lost SYN after one second.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long a dashboard may take to respond.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum size of a peer's response body.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+/// How often the metrics that only Prometheus needs are fetched. They are ten times the size of the
+/// rest of a report.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a dashboard tells the others each second.
+/// The report that a dashboard's peers poll each second.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct PeerReport {
     pub samples: HostReport,
-    /// The numbers of each instance that Prometheus gets under their own names; `None` unless they
+    /// Each instance's metrics that are exported to Prometheus by name; `None` unless they
     /// were requested.
     pub exported: Option<BTreeMap<InstanceId, IndexMap<String, f64>>>,
     /// Why instances are down, by the key of their alert.
@@ -57,8 +56,8 @@ pub(super) struct PeerReport {
 /// Why a host's dashboard has given no report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PeerFailure {
-    NotAskedYet,
-    HostSilent(String),
+    NotPolledYet,
+    HostUnreachable(String),
     DashboardDown,
     DashboardFaulty(String),
 }
@@ -67,14 +66,14 @@ enum PeerFailure {
 /// none.
 struct PeerDashboard {
     instance: InstanceView,
-    /// All instances on its host.
+    /// All instances on the peer's host.
     host_instances: Vec<InstanceId>,
-    answer: watch::Sender<Result<PeerReport, PeerFailure>>,
+    last_report: watch::Sender<Result<PeerReport, PeerFailure>>,
 }
 
 impl PeerDashboard {
     /// Fetches a report each second, and keeps it or the failure. Between two exports, each report
-    /// gets the numbers of the last one.
+    /// reuses the last exported metrics.
     async fn poll_forever(self: Arc<Self>, prober: Prober, token: String) {
         let mut timer = tokio::time::interval(Duration::from_secs(1));
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -83,8 +82,8 @@ impl PeerDashboard {
         loop {
             timer.tick().await;
             let path = format!("{REPORT_PATH}?exported={}", Instant::now() >= export_due);
-            let mut answer = self.fetch_report(&prober, &path, &token).await;
-            if let Ok(report) = &mut answer {
+            let mut response = self.fetch_report(&prober, &path, &token).await;
+            if let Ok(report) = &mut response {
                 if let Some(newest) = report.exported.take() {
                     exported = newest;
                     export_due = Instant::now() + EXPORT_INTERVAL;
@@ -98,7 +97,7 @@ impl PeerDashboard {
                     instance.exported = exported.get(&instance.id).cloned().unwrap_or_default();
                 }
             }
-            self.answer.send_modify(|last| *last = answer);
+            self.last_report.send_modify(|last| *last = response);
         }
     }
 
@@ -113,13 +112,13 @@ impl PeerDashboard {
         let InstanceView { id, address, .. } = &self.instance;
         let port = self.instance.client_port().unwrap_or_default();
         let connection = prober.connected_hosts[&id.host].dial(address, port);
-        let stream = match tokio::time::timeout(CONNECT_WITHIN, connection).await {
+        let stream = match tokio::time::timeout(CONNECT_TIMEOUT, connection).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 return Err(PeerFailure::DashboardDown);
             }
             _ => {
-                return Err(PeerFailure::HostSilent(format!(
+                return Err(PeerFailure::HostUnreachable(format!(
                     "it is off or cut off, or a firewall blocks its port {port}"
                 )));
             }
@@ -129,9 +128,9 @@ impl PeerDashboard {
             host: "localhost",
             path,
             bearer_token: Some(token),
-            body_limit: ANSWER_LIMIT,
+            body_limit: MAX_RESPONSE_BYTES,
         };
-        let report = tokio::time::timeout(ANSWER_WITHIN, request_report(stream, request)).await;
+        let report = tokio::time::timeout(RESPONSE_TIMEOUT, request_report(stream, request)).await;
         let report = report.unwrap_or_else(|_| Err(io::Error::other("it does not answer")));
         report.map_err(|error| PeerFailure::DashboardFaulty(error.to_string()))
     }
@@ -139,15 +138,15 @@ impl PeerDashboard {
     /// Returns the samples in the peer's last report; without one, empty samples that show a dead
     /// host or dashboard.
     fn current_samples(&self) -> HostReport {
-        let failure = match &*self.answer.borrow() {
+        let failure = match &*self.last_report.borrow() {
             Ok(report) => return report.samples.clone(),
             Err(failure) => failure.clone(),
         };
 
         let id = &self.instance.id;
         let (state, missing) = match failure {
-            PeerFailure::NotAskedYet => (None, None),
-            PeerFailure::HostSilent(cause) => (None, Some((id.host.to_string(), cause))),
+            PeerFailure::NotPolledYet => (None, None),
+            PeerFailure::HostUnreachable(cause) => (None, Some((id.host.to_string(), cause))),
             PeerFailure::DashboardDown => (Some(ProcessState::Down), None),
             PeerFailure::DashboardFaulty(cause) => {
                 (Some(ProcessState::Running), Some((id.to_string(), cause)))
@@ -170,12 +169,15 @@ impl PeerDashboard {
                 usage_age: Duration::ZERO,
             },
             instances: instances.collect(),
-            missing: Vec::from_iter(missing.map(|(source, cause)| MissingSource {
-                source,
-                cause,
-                silent_for_s: None,
-                is_refusal: false,
-            })),
+            missing: missing
+                .into_iter()
+                .map(|(source, cause)| MissingSource {
+                    source,
+                    cause,
+                    silent_for_s: None,
+                    is_refusal: false,
+                })
+                .collect(),
         }
     }
 }
@@ -193,7 +195,7 @@ async fn request_report(stream: BoxedStream, request: HttpRequest<'_>) -> io::Re
 #[derive(Default)]
 pub struct PeerDashboards {
     peers: Vec<Arc<PeerDashboard>>,
-    /// How many of them come before this dashboard in the order of the instances.
+    /// How many peers come before this dashboard in the order of the instances.
     own_position: usize,
     tasks: JoinSet<()>,
 }
@@ -216,7 +218,7 @@ impl PeerDashboards {
                     .filter(|id| id.host == instance.id.host)
                     .cloned()
                     .collect(),
-                answer: watch::Sender::new(Err(PeerFailure::NotAskedYet)),
+                last_report: watch::Sender::new(Err(PeerFailure::NotPolledYet)),
             });
             dashboards.peers.push(Arc::clone(&peer));
             dashboards
@@ -238,27 +240,32 @@ impl PeerDashboards {
         reports
     }
 
-    /// Returns the last report of each dashboard that answers.
+    /// Returns the last report of each peer that responds.
     pub(super) fn current_reports(&self) -> impl Iterator<Item = PeerReport> {
         let peers = self.peers.iter();
-        peers.filter_map(|peer| peer.answer.borrow().clone().ok())
+        peers.filter_map(|peer| peer.last_report.borrow().clone().ok())
     }
 
-    /// Whether a dashboard before this one is willing to send alerts, or has not been asked yet.
+    /// Whether a dashboard before this one is eligible to send alerts, or was not polled yet.
     pub(super) fn has_earlier_sender(&self) -> bool {
         self.peers[..self.own_position]
             .iter()
-            .any(|peer| match &*peer.answer.borrow() {
+            .any(|peer| match &*peer.last_report.borrow() {
                 Ok(report) => report.sender_state.is_willing,
-                Err(failure) => *failure == PeerFailure::NotAskedYet,
+                Err(failure) => *failure == PeerFailure::NotPolledYet,
             })
     }
 
-    /// Whether there are peers, and none of their hosts answered the last connection attempt, not
-    /// even with a refusal.
-    pub(super) fn are_all_hosts_silent(&self) -> bool {
+    /// Whether there are peers, and none of their hosts responded to the last connection attempt,
+    /// not even with a refusal.
+    pub(super) fn are_all_hosts_unreachable(&self) -> bool {
         let mut peers = self.peers.iter();
         !self.peers.is_empty()
-            && peers.all(|peer| matches!(*peer.answer.borrow(), Err(PeerFailure::HostSilent(_))))
+            && peers.all(|peer| {
+                matches!(
+                    *peer.last_report.borrow(),
+                    Err(PeerFailure::HostUnreachable(_))
+                )
+            })
     }
 }

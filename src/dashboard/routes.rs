@@ -20,14 +20,14 @@ use serde::Deserialize;
 use tokio::net::TcpListener;
 use tracing::debug;
 
-use sdtd_monitor::prometheus::format_metrics;
+use sdtd_monitor::format_metrics;
 
 use crate::report::print_note;
 
 use super::access::{HttpRefusal, Permission};
 use super::action_form::{ActionChoices, ActionForm};
 use super::assets::{SCRIPTS, STYLES, join_web_files};
-use super::connections::{LONGEST_PART, serve_connections};
+use super::connections::{MAX_REQUEST_PART_BYTES, serve_connections};
 use super::log_lines::send_log_lines;
 use super::message_search::{download_message, stream_search};
 use super::page_renderer::render_template;
@@ -38,8 +38,8 @@ use super::topic_details::{send_chart_form, send_topic_settings};
 use super::translation::PageLanguage;
 use super::value_charts::stream_charts;
 
-/// The headers of every response: nothing inline, nothing from other sites, nothing for other
-/// sites.
+/// The security headers of every response. They forbid inline scripts and styles, resources from
+/// other origins, and embedding by other sites.
 const SECURITY_HEADERS: [(&str, &str); 4] = [
     (
         "content-security-policy",
@@ -143,13 +143,13 @@ pub(crate) async fn serve_requests(listener: TcpListener, dashboard: Arc<Dashboa
         permissions.insert(path, permission);
     }
 
-    let door = from_fn_with_state(
+    let access_layer = from_fn_with_state(
         (Arc::clone(&dashboard), Arc::new(permissions)),
         guard_request,
     );
     let router = router
-        .layer(door)
-        .layer(DefaultBodyLimit::max(LONGEST_PART));
+        .layer(access_layer)
+        .layer(DefaultBodyLimit::max(MAX_REQUEST_PART_BYTES));
     serve_connections(listener, router.with_state(dashboard)).await
 }
 
@@ -203,8 +203,8 @@ async fn guard_request(
     })
 }
 
-/// Answers a refused request with its status and reason; a 401 gets the login page, or a prompt for
-/// the password.
+/// Builds the response to a rejected request. A 401 gets the login page, or a challenge for basic
+/// authentication.
 fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefusal) -> Response {
     let (status, _) = refusal;
     if status != StatusCode::UNAUTHORIZED {
@@ -243,7 +243,7 @@ async fn compress_response(response: Response) -> io::Result<Response> {
     Ok(Response::from_parts(parts, Body::from(encoder.finish()?)))
 }
 
-/// Answers with embedded files of `web/`, joined into one body that the browser may cache for a
+/// Responds with embedded files of `web/`, joined into one body that the browser may cache for a
 /// year.
 fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
     let headers = [
@@ -253,7 +253,7 @@ fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
     (headers, join_web_files(paths)).into_response()
 }
 
-/// Answers with the metrics of the last snapshot for Prometheus; with 503 before the cluster is
+/// Responds with the metrics of the last snapshot for Prometheus; with 503 before the cluster is
 /// connected.
 async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
     let state = dashboard.current_state();
@@ -271,7 +271,7 @@ async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
     (content_type, format_metrics(&state.snapshot)).into_response()
 }
 
-/// Answers with 200 once the dashboard shows the cluster, and with 503 before; for probes and the
+/// Responds with 200 once the dashboard shows the cluster, and with 503 before; for probes and the
 /// load balancer.
 async fn send_readiness(State(dashboard): State<Arc<Dashboard>>) -> (StatusCode, &'static str) {
     match dashboard.current_state().connection {
@@ -284,7 +284,7 @@ async fn send_readiness(State(dashboard): State<Arc<Dashboard>>) -> (StatusCode,
 /// Prometheus.
 #[derive(Deserialize)]
 struct ReportQuery {
-    /// Whether it wants the numbers for Prometheus too.
+    /// Whether the report should include the metrics that are exported to Prometheus.
     exported: bool,
 }
 
@@ -325,7 +325,7 @@ struct LoginForm {
     token: String,
 }
 
-/// Trades the one-time token for the session cookie and the script's secret, and prints the link
+/// Redeems the one-time token for the session cookie and the script's secret, and prints the link
 /// for the next browser.
 async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginForm>) -> Response {
     let Some(cookie) = dashboard.guard.redeem_token(&form.token) else {
@@ -344,7 +344,7 @@ async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginF
 
 /// Starts the command that a form asks for, which changes nothing before its plan is confirmed.
 ///
-/// Answers 403 on a host, 400 for an unknown name, and 409 if another action runs.
+/// Responds with 403 on a host, 400 for an unknown name, and 409 if another action runs.
 async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<ActionForm>,
@@ -371,7 +371,7 @@ struct AnswerForm {
     answer: String,
 }
 
-/// Answers 409 if the question is no longer open.
+/// Responds with 409 if the question is no longer open.
 async fn answer_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<AnswerForm>,
@@ -389,7 +389,7 @@ struct InterruptForm {
     pid: u32,
 }
 
-/// Lets the action with the form's process ID stop after its current steps; answers 204 or 409.
+/// Lets the action with the form's process ID stop after its current steps; returns 204 or 409.
 async fn interrupt_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<InterruptForm>,

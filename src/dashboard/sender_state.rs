@@ -1,20 +1,20 @@
-//! What a dashboard on a host tells its peers about sending alerts.
+//! The alert delivery state that the dashboards on the hosts replicate among each other.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
+use sdtd_monitor::{Alert, AlertChange, OpenAlerts};
 
 use crate::report::notification::{load_alert_memory, save_alert_memory};
 
-/// What a dashboard tells its peers about the sending of alerts.
+/// A dashboard's alert delivery state, as it reports it to its peers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct SenderState {
-    /// Whether it sends if no earlier dashboard does.
+    /// Whether the dashboard is eligible to send alerts. The first eligible dashboard sends them.
     pub is_willing: bool,
-    /// Why its last attempt failed; `None` once nothing is left to send.
+    /// Why the dashboard's last delivery failed; `None` once nothing is left to send.
     pub failure: Option<String>,
     /// The last message about each alert, by the alert's key.
     messages: BTreeMap<String, LastMessage>,
@@ -24,9 +24,9 @@ pub(super) struct SenderState {
 /// ended it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct LastMessage {
-    /// How many messages about it were sent. The dashboard that knows of the most is right.
+    /// How many messages about the alert were sent. In a merge, the higher count wins.
     count: u64,
-    /// `None` if the message said that it is over.
+    /// The firing alert; `None` if the last message resolved it.
     open: Option<Alert>,
 }
 
@@ -80,12 +80,12 @@ impl SenderState {
 
 #[cfg(test)]
 mod tests {
-    use sdtd_monitor::alert_kind::AlertKind;
+    use sdtd_monitor::AlertKind;
 
     use super::*;
 
     #[test]
-    fn both_sides_of_a_split_network_learn_what_the_other_has_sent() {
+    fn sent_alerts_converge_after_a_network_partition() {
         let change = |host, is_over| AlertChange {
             alert: Alert::new(AlertKind::HostDown, host),
             is_over,
@@ -101,12 +101,12 @@ mod tests {
         left.merge_messages(right.clone());
         right.merge_messages(earlier_left);
         for side in [left, right] {
-            let subjects = Vec::from_iter(
-                side.list_open_alerts()
-                    .0
-                    .into_iter()
-                    .map(|alert| alert.subject),
-            );
+            let subjects: Vec<_> = side
+                .list_open_alerts()
+                .0
+                .into_iter()
+                .map(|alert| alert.subject)
+                .collect();
             assert_eq!(subjects, ["left", "right-1", "right-2"]);
         }
     }

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore, watch};
 
-use sdtd_drill::drill_run::SelfInvocation;
+use sdtd_drill::SelfInvocation;
 use sdtd_driver::messaging::MessageClient;
-use sdtd_monitor::alerts::Alert;
-use sdtd_monitor::timeline::ClusterTimeline;
+use sdtd_monitor::{Alert, ClusterTimeline};
 
 use super::access::{AccessGuard, Permission};
 use super::action_runner::ActionRunner;
@@ -19,8 +18,8 @@ use super::sender_state::SenderState;
 
 /// How often a snapshot is taken. Pages get every second one, and any in which the alerts have
 /// changed.
-const TICK: Duration = Duration::from_millis(500);
-/// The most searches for messages at a time; each buffers a response of every broker.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(500);
+/// The maximum number of concurrent message searches; each buffers one fetch response per broker.
 const MAX_SEARCHES: usize = 4;
 
 /// How a dashboard on the operator's machine starts sdtd for actions, and the folder with the logs
@@ -41,7 +40,7 @@ pub struct Dashboard {
     pub(super) state: watch::Sender<Arc<ClusterState>>,
     pub(super) search_slots: Arc<Semaphore>,
     pub(super) chart_feeds: ChartFeeds,
-    /// `None` on a host.
+    /// How to run actions and where the run logs are; `None` if the dashboard runs on a host.
     pub(super) operator: Option<OperatorFiles>,
     pub(super) sender_state: watch::Sender<SenderState>,
     timeline: Mutex<ClusterTimeline>,
@@ -75,7 +74,7 @@ impl Dashboard {
     }
 
     /// Waits until a new connection is needed: a run of sdtd has ended, or a host that was absent
-    /// answers.
+    /// responds again.
     pub(crate) async fn wait_until_outdated(&self) {
         self.outdated.notified().await;
     }
@@ -93,7 +92,7 @@ impl Dashboard {
     pub(crate) async fn refresh_forever(self: Arc<Self>) {
         let mut builder = StateBuilder::default();
         builder.reads_logs = self.guard.allows_permission(Permission::Logs);
-        let mut timer = tokio::time::interval(TICK);
+        let mut timer = tokio::time::interval(SNAPSHOT_INTERVAL);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
 
         let mut returned_hosts = Vec::new();
@@ -111,14 +110,15 @@ impl Dashboard {
 
             let has_run_ended =
                 previous.snapshot.has_active_run() && !state.snapshot.has_active_run();
-            let answering = state
+            let responding = state
                 .snapshot
                 .hosts
                 .iter()
                 .filter(|host| host.usage.is_some());
-            let mut returned = Vec::from_iter(answering.map(|host| host.name.clone()));
+            let mut returned: Vec<_> = responding.map(|host| host.name.clone()).collect();
             returned.retain(|host| connection.absent_hosts.contains(host));
-            // Once for each return: a host whose facts can't be read stays absent.
+            // Reconnect only once per returning host: if its facts can't be read, it stays in
+            // `absent_hosts` and would trigger a reconnect on every tick.
             let has_host_returned = returned.iter().any(|host| !returned_hosts.contains(host));
             returned_hosts = returned;
             if has_run_ended || has_host_returned {

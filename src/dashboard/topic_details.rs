@@ -1,5 +1,5 @@
-//! The parts of a topic's page for which brokers must be asked: its settings, and the fields of its
-//! messages. The page fetches them by requests of their own, and again if one fails.
+//! The parts of a topic's page that need broker requests: the topic's settings, and the fields of
+//! its messages. The page fetches these parts separately, and retries on failure.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use sdtd_driver::messaging::{
     ConsumerOptions, LogPosition, MessageSink, PartitionSelection, StoredMessage,
 };
 use sdtd_model::StopSignal;
-use sdtd_traffic::value_chart::ChartFields;
+use sdtd_traffic::ChartFields;
 
 use super::message_search::PARTITION_TIMEOUT;
 use super::page_renderer::render_template;
@@ -22,7 +22,7 @@ use super::pages::QueryParameters;
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
-/// The last messages of each partition in which fields are looked for.
+/// How many of each partition's last messages are sampled to discover field names.
 const SAMPLED_MESSAGES: i64 = 20;
 
 type PartResponse = Result<Html<String>, (StatusCode, String)>;
@@ -31,7 +31,7 @@ fn unavailable(cause: impl Into<String>) -> (StatusCode, String) {
     (StatusCode::SERVICE_UNAVAILABLE, cause.into())
 }
 
-/// Answers with the settings of the topic `name` as HTML, or with 503 and the cause.
+/// Responds with the settings of the topic `name` as HTML, or with 503 and the cause.
 pub(super) async fn send_topic_settings(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<QueryParameters>,
@@ -45,11 +45,13 @@ pub(super) async fn send_topic_settings(
         Some(topics.list_topics(prober.driver_request(&action.action, service, None)))
     });
     let request = request.ok_or_else(|| unavailable("no service with topics is connected"))?;
-    let topics = request.await.map_err(|one| unavailable(one.cause))?;
+    let topics = request
+        .await
+        .map_err(|problem| unavailable(problem.cause))?;
 
     let topic = topics
         .iter()
-        .find(|one| Some(&one.name) == query.get("name"));
+        .find(|topic| Some(&topic.name) == query.get("name"));
     let topic = topic.ok_or_else(|| unavailable("there is no such topic"))?;
     let language = PageLanguage::of_request(&headers);
     let values = context! { topic => Serde(topic) };
@@ -60,7 +62,7 @@ pub(super) async fn send_topic_settings(
     )))
 }
 
-/// Answers with the form that chooses a chart of the topic `name` as HTML, or with 503 and the
+/// Responds with the form that chooses a chart of the topic `name` as HTML, or with 503 and the
 /// cause. It offers the fields of the last messages.
 pub(super) async fn send_chart_form(
     State(dashboard): State<Arc<Dashboard>>,
@@ -80,9 +82,11 @@ pub(super) async fn send_chart_form(
     let mut sink = FieldSink(ChartFields::default());
     let result = client.consume(&options, &mut sink).await;
 
-    // The partitions that answer are enough to know the fields.
+    // Ignore a consumer error if the available partitions have yielded numeric fields.
     let fields = sink.0;
-    if let (Err(problem), true) = (result, fields.numbers.is_empty()) {
+    if let Err(problem) = result
+        && fields.numbers.is_empty()
+    {
         return Err(unavailable(problem.cause));
     }
     let values = context! { fields => Serde(fields), query => Serde(query) };

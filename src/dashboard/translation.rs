@@ -46,7 +46,7 @@ impl PageLanguage {
         }
     }
 
-    /// Returns its code of ISO 639-1.
+    /// Returns the language's ISO 639-1 code.
     pub fn language_code(self) -> &'static str {
         match self {
             Self::English => "en",
@@ -87,9 +87,10 @@ impl PageLanguage {
             Self::English => (",", "."),
             Self::French => ("\u{202f}", ","),
         };
-        match number < 10.0 && number.fract() != 0.0 {
-            true => format!("{number:.1}").replace('.', point),
-            false => group_digits(number.round() as u64, separator),
+        if number < 10.0 && number.fract() != 0.0 {
+            format!("{number:.1}").replace('.', point)
+        } else {
+            group_digits(number.round() as u64, separator)
         }
     }
 }
@@ -100,15 +101,13 @@ mod tests {
 
     use regex_lite::Regex;
 
-    use sdtd_monitor::alert_kind::AlertKind;
-    use sdtd_monitor::instance_logs::EXIT_CAUSES;
-    use sdtd_monitor::timeline::TransitionKind;
+    use sdtd_monitor::{AlertKind, EXIT_CAUSES, TransitionKind};
 
     use super::super::assets::WEB_FILES;
     use super::*;
 
     #[test]
-    fn every_text_is_translated_with_the_same_values() {
+    fn every_text_is_translated_with_the_same_placeholders() {
         let call = Regex::new(r#"\b(?:t|translate_text)\("([^"]+)""#).unwrap();
         let pages = WEB_FILES.get_dir("pages").unwrap().files();
         let mut sources: Vec<&str> = pages.filter_map(|file| file.contents_utf8()).collect();
@@ -121,12 +120,16 @@ mod tests {
         texts.extend(TransitionKind::ALL.map(TransitionKind::sentence));
         texts.extend(EXIT_CAUSES.map(|(_, sentence)| sentence));
         let translated = FRENCH.keys().map(String::as_str).collect();
-        let odd = Vec::from_iter(texts.symmetric_difference(&translated));
+        let odd: Vec<_> = texts.symmetric_difference(&translated).collect();
         assert!(odd.is_empty(), "missing in fr.json, or unused: {odd:#?}");
         let value = Regex::new(r"\{\w+\}|`[^`]+`").unwrap();
         for (english, french) in FRENCH.iter() {
-            let [english, french] = [english, french]
-                .map(|text| BTreeSet::from_iter(value.find_iter(text).map(|found| found.as_str())));
+            let [english, french] = [english, french].map(|text| {
+                value
+                    .find_iter(text)
+                    .map(|found| found.as_str())
+                    .collect::<BTreeSet<_>>()
+            });
             assert_eq!(english, french);
         }
     }

@@ -14,8 +14,7 @@ use minijinja::value::Serde;
 use serde_json::{Value as Json, json};
 
 use sdtd_model::ChartSpec;
-use sdtd_traffic::quantities::now_ms;
-use sdtd_traffic::value_chart::MOST_LINES;
+use sdtd_traffic::{MAX_LINES, now_ms};
 
 use super::chart_feeds::ChartFeed;
 use super::chart_reader::open_feed;
@@ -27,7 +26,7 @@ use super::translation::PageLanguage;
 /// How often a page gets the new points.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(400);
 
-/// A chart on one page, and what that page has of it.
+/// A chart on one page, and how much of the chart's data that page has received.
 struct ChartView {
     spec: ChartSpec,
     /// The feed that the page has points of, and how many messages it had read by then.
@@ -39,12 +38,15 @@ impl ChartView {
     fn take_update(&mut self, dashboard: &Arc<Dashboard>, language: PageLanguage) -> Json {
         let mut update =
             json!({ "now": now_ms() / 1000, "window": self.spec.window_s, "lines": {} });
-        let mut values = context! { spec => Serde(&self.spec), most_lines => MOST_LINES };
+        let mut values = context! { spec => Serde(&self.spec), most_lines => MAX_LINES };
 
         match open_feed(dashboard, &self.spec) {
             Err(problem) => values = context! { problem, ..values },
             Ok(feed) => {
-                let shown = self.shown.take().filter(|(one, _)| Arc::ptr_eq(one, &feed));
+                let shown = self
+                    .shown
+                    .take()
+                    .filter(|(shown_feed, _)| Arc::ptr_eq(shown_feed, &feed));
                 let state = feed.lock();
                 let chart = &state.chart;
                 let lines = chart.points_since(shown.map_or(0, |(_, read)| read));
@@ -76,11 +78,10 @@ pub(super) async fn stream_charts(
         Some(spec) => vec![spec],
         None => dashboard.current_state().charts().to_vec(),
     };
-    let views = Vec::from_iter(
-        specs
-            .into_iter()
-            .map(|spec| ChartView { spec, shown: None }),
-    );
+    let views: Vec<_> = specs
+        .into_iter()
+        .map(|spec| ChartView { spec, shown: None })
+        .collect();
 
     let mut timer = tokio::time::interval(UPDATE_INTERVAL);
     timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);

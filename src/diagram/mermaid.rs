@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use sdtd_plan::view::diagram::Diagram;
+use sdtd_plan::Diagram;
 
 /// Formats a diagram as a Mermaid flowchart: the services with arrows between them, and each host
 /// with its instances.

@@ -1,4 +1,4 @@
-//! Draws a cluster's [`Diagram`](sdtd_plan::view::diagram::Diagram) as SVG or as Mermaid.
+//! Draws a cluster's [`Diagram`](sdtd_plan::Diagram) as SVG or as Mermaid.
 
 mod mermaid;
 mod svg;
@@ -8,9 +8,7 @@ pub use svg::{DiagramOverlay, InstanceBadge, to_svg};
 
 #[cfg(test)]
 mod tests {
-    use sdtd_plan::view::diagram::{
-        Diagram, DiagramHost, DiagramInstance, DiagramLink, DiagramService,
-    };
+    use sdtd_plan::{Diagram, DiagramHost, DiagramInstance, DiagramLink, DiagramService};
 
     use super::*;
 
@@ -55,7 +53,10 @@ mod tests {
                     ports: vec![(*label).to_owned()],
                 })
                 .collect(),
-            topics: Vec::from_iter((name == "db").then(|| "clicks (6 × 3)".to_owned())),
+            topics: (name == "db")
+                .then(|| "clicks (6 × 3)".to_owned())
+                .into_iter()
+                .collect(),
         };
         Diagram {
             title: "two & more".to_owned(),
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn as_svg_it_is_well_formed_and_says_the_same() {
+    fn svg_has_all_labels_and_balanced_groups() {
         let text = to_svg(&diagram(), None);
         for word in [
             "two &amp; more",

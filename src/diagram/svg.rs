@@ -3,22 +3,22 @@
 //!
 //! Left of the services is a strip for the labels of arrows, and left of that a lane for each
 //! service that others talk to. Arrows run vertically only in their lane, so none crosses a label
-//! or a box. Colors are attributes, for a file by itself; a page overrides them by class.
+//! or a box. Colors are attributes, for standalone files; a page overrides them by CSS class.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use sdtd_model::format::xml::escape;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::view::diagram::{Diagram, DiagramHost, DiagramInstance, DiagramService};
+use sdtd_plan::{Diagram, DiagramHost, DiagramInstance, DiagramService};
 
-/// The space around the picture in pixels, as all sizes.
+/// The space around the picture in pixels, the unit of all sizes here.
 const MARGIN: usize = 16;
 /// The space between boxes.
 const GAP: usize = 8;
 /// The height of a line of small text.
 const LINE: usize = 15;
-/// The height of a host's name with its address, and the least height of a service.
+/// The height of a host's name with its address, and the minimum height of a service.
 const HEADING: usize = 46;
 /// The distance between two lanes.
 const LANE: usize = 14;
@@ -32,7 +32,7 @@ const COLORS: [&str; 6] = [
     "#0077bb", "#ee7733", "#009988", "#ee3377", "#33bbee", "#9977dd",
 ];
 
-/// The attributes of a name.
+/// The SVG text attributes of a name.
 const STRONG: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weight="600""##;
 /// The attributes of ports, addresses and versions.
 const FAINT: &str = r##"class="faint" fill="#556070" font-size="11""##;
@@ -50,9 +50,9 @@ pub struct DiagramOverlay {
 /// The label on an instance's box in a live diagram: its role, or its fault.
 #[derive(Debug)]
 pub struct InstanceBadge {
-    /// The word.
+    /// The badge's text.
     pub text: String,
-    /// Whether it names a fault.
+    /// Whether the badge shows a fault rather than a role.
     pub is_faulty: bool,
 }
 
@@ -376,7 +376,7 @@ fn write_arrow(svg: &mut String, layout: &GridLayout<'_>, target: usize, path: &
 }
 
 /// Appends a box with role, ports and badge for each instance of a service, in the column of its
-/// host. A column that hosts share shows only a fault, of any of them.
+/// host. A column that several hosts share gets a badge only if one of its instances is faulty.
 fn write_instances(
     svg: &mut String,
     layout: &GridLayout<'_>,

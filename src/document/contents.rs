@@ -1,12 +1,11 @@
 //! What a report says, in English and in French.
 
-use sdtd_drill::history::{Milestone, PastDrill};
+use sdtd_drill::{Milestone, PastDrill};
 use sdtd_driver::messaging::BatchCompression;
 use sdtd_facts::Facts;
 use sdtd_model::text_for_people::{describe_version, group_digits};
-use sdtd_plan::view::diagram::Diagram;
-use sdtd_traffic::bench::{BenchResult, Bottleneck, PayloadKind, SecondMeasurement};
-use sdtd_traffic::quantities::format_local_time;
+use sdtd_plan::Diagram;
+use sdtd_traffic::{BenchResult, Bottleneck, PayloadKind, SecondMeasurement, format_local_time};
 
 use crate::report::SecretMask;
 
@@ -14,15 +13,15 @@ use super::settings::list_settings;
 use super::{Block, Chart, Document, Language};
 
 /// How many of the last benchmarks are shown.
-const BENCHMARKS: usize = 5;
-/// The most values in a chart. A longer benchmark has several seconds in each.
-const CHART_POINTS: usize = 120;
+const MAX_BENCHMARKS: usize = 5;
+/// The maximum number of points in a chart. A longer benchmark is downsampled.
+const MAX_CHART_POINTS: usize = 120;
 
 /// All that a report is made from.
 pub struct ReportSources<'a> {
     /// The hosts and instances.
     pub diagram: Diagram,
-    /// The facts of the hosts that answered.
+    /// The facts of the hosts that responded.
     pub facts: &'a Facts,
     /// The inventory's text.
     pub inventory: &'a str,
@@ -30,7 +29,7 @@ pub struct ReportSources<'a> {
     pub benchmarks: Vec<BenchResult>,
     /// All drills, the oldest first.
     pub drills: Vec<PastDrill>,
-    /// The secrets that are known.
+    /// The mask with the known secrets.
     pub mask: &'a SecretMask,
     /// The present time, in milliseconds since 1970.
     pub time_ms: i64,
@@ -133,11 +132,11 @@ impl Document {
             let count = instances
                 .filter(|id| id.service.as_str() == service)
                 .count();
-            let version = match describe_version(version) == version {
-                true => version,
-                false => self
-                    .language
-                    .pick("the distribution's", "celle de la distribution"),
+            let version = if describe_version(version) == version {
+                version.as_str()
+            } else {
+                self.language
+                    .pick("the distribution's", "celle de la distribution")
             };
             let count = if count == 0 {
                 "–".to_owned()
@@ -167,7 +166,7 @@ impl Document {
                 "Aucune n'a été lancée depuis cette machine. La commande est : sdtd bench",
             );
         }
-        for result in &all[all.len().saturating_sub(BENCHMARKS)..] {
+        for result in &all[all.len().saturating_sub(MAX_BENCHMARKS)..] {
             self.add_benchmark(result);
         }
     }
@@ -232,13 +231,13 @@ impl Document {
 
         let mut rates = Vec::new();
         let mut latencies = Vec::new();
-        for seconds in series.chunks(series.len().div_ceil(CHART_POINTS)) {
+        for seconds in series.chunks(series.len().div_ceil(MAX_CHART_POINTS)) {
             let bytes: u64 = seconds.iter().map(|second| second.bytes).sum();
             rates.push(bytes as f64 / seconds.len() as f64 / 1e6);
             latencies.push(
                 seconds
                     .iter()
-                    .map(|one| one.max_latency_ms)
+                    .map(|second| second.max_latency_ms)
                     .fold(0.0, f64::max),
             );
         }
@@ -290,9 +289,10 @@ impl Document {
             title.unwrap_or_else(|| drill.title.clone()),
         ));
 
-        let verdict = match drill.wrong.is_empty() {
-            true => language.pick("✓ passed", "✓ réussi"),
-            false => language.pick("✗ failed", "✗ échoué"),
+        let verdict = if drill.wrong.is_empty() {
+            language.pick("✓ passed", "✓ réussi")
+        } else {
+            language.pick("✗ failed", "✗ échoué")
         };
         let headers = [
             ["Time", "Date"],

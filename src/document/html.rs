@@ -14,7 +14,7 @@ const RIGHT: f64 = 396.0;
 const TOP: f64 = 30.0;
 const BOTTOM: f64 = 162.0;
 
-/// The room of a timeline's labels, and the length of its longest bar.
+/// The width of a timeline's labels, and the length of its longest bar.
 const LABELS_WIDTH: f64 = 150.0;
 const BAR_WIDTH: f64 = 560.0;
 const ROW_HEIGHT: usize = 22;

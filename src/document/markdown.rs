@@ -46,7 +46,11 @@ fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
 }
 
 fn format_chart(chart: &Chart) -> String {
-    let values: Vec<String> = chart.values.iter().map(|one| format!("{one:.3}")).collect();
+    let values: Vec<String> = chart
+        .values
+        .iter()
+        .map(|value| format!("{value:.3}"))
+        .collect();
     format!(
         "```mermaid\nxychart-beta\n  title \"{}\"\n  x-axis \"s\" 0 --> {}\n  y-axis 0 --> {:.3}\n  \
          line [{}]\n```",

@@ -1,7 +1,7 @@
 //! The document of `sdtd report`: what a student hands in.
 //!
 //! `contents` turns what is known of a cluster into blocks, in one language. `html` and `markdown`
-//! write the blocks as one file that needs no other.
+//! write the blocks as one self-contained file.
 
 mod contents;
 mod html;
@@ -10,7 +10,7 @@ mod settings;
 
 use clap::ValueEnum;
 
-use sdtd_plan::view::diagram::Diagram;
+use sdtd_plan::Diagram;
 
 pub use contents::{ReportSources, build_document};
 pub use html::to_html;
@@ -68,7 +68,7 @@ enum Block {
 struct Chart {
     /// What the values are, with their unit.
     title: &'static str,
-    /// The time that they cover together.
+    /// The time span that the values cover.
     seconds: usize,
     values: Vec<f64>,
 }

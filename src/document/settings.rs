@@ -1,7 +1,7 @@
 //! The settings that an inventory names, without secrets.
 //!
-//! They are taken from its text and not from the cluster that was read from it. So a `${NAME}` stays
-//! what it is, and no default is listed.
+//! They come from the inventory's raw text rather than the parsed cluster, so a `${NAME}` is not
+//! expanded, and defaults are not listed.
 
 use serde_json::Value;
 use tracing::debug;
@@ -39,9 +39,9 @@ fn add_rows(path: &str, value: &Value, rows: &mut Vec<Vec<String>>) {
         // Any variable may be a secret, whatever its name.
         Value::Object(variables) if path.ends_with(".env") => {
             let names = variables.keys().map(|name| format!("{name}=…"));
-            Vec::from_iter(names).join(" ")
+            names.collect::<Vec<_>>().join(" ")
         }
-        // An API's key may be any part of an address.
+        // Drop a URL's query string, since any of its parameters may be an API key.
         Value::String(text) if path.starts_with("connectors.") && text.contains('?') => {
             format!("{}?…", text.split('?').next().unwrap_or_default())
         }
@@ -51,7 +51,7 @@ fn add_rows(path: &str, value: &Value, rows: &mut Vec<Vec<String>>) {
             }
             return;
         }
-        Value::Array(items) => Vec::from_iter(items.iter().map(plain_text)).join(", "),
+        Value::Array(items) => items.iter().map(plain_text).collect::<Vec<_>>().join(", "),
         Value::String(text) if text.is_empty() => value.to_string(),
         scalar => plain_text(scalar),
     };

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 use sdtd_model::event::SCHEMA;
 
 use crate::exit_code::exit_code;
@@ -25,7 +25,7 @@ const RECORD_SEPARATOR: char = '\x1e';
 pub struct Question {
     /// The question in words.
     pub text: String,
-    /// Whether yes or no answers it. Otherwise the user types a text.
+    /// Whether this is a yes/no question rather than a free-text prompt.
     pub is_yes_no: bool,
 }
 
@@ -74,7 +74,7 @@ pub fn is_answered_by_program() -> bool {
     std::env::var_os(ANSWERS_VARIABLE).is_some()
 }
 
-/// Whether the user can confirm a plan, at a terminal or through such a program.
+/// Whether the user can confirm a plan, at a terminal or through a program such as the dashboard.
 #[must_use]
 pub fn can_confirm() -> bool {
     can_ask() || is_answered_by_program()
@@ -151,7 +151,7 @@ pub fn ask_yes(question: &str) -> io::Result<bool> {
 /// input and output may be pipes.
 #[must_use]
 pub fn can_ask_secret() -> bool {
-    // The system would stop a process in the background that reads from the terminal.
+    // A background process that reads from the terminal would be stopped by SIGTTIN.
     std::fs::File::open("/dev/tty").is_ok_and(|terminal| {
         rustix::termios::tcgetpgrp(terminal) == Ok(rustix::process::getpgrp())
     })

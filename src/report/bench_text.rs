@@ -1,10 +1,10 @@
 //! The texts of `sdtd bench`: its forecast, progress, result and history.
 
 use sdtd_driver::messaging::BatchCompression;
-use sdtd_traffic::bench::{
+use sdtd_traffic::{
     BenchResult, LatencyPercentiles, LoadForecast, PayloadKind, StepMeasurement, Workload,
+    format_local_time, format_percent, format_size, format_throughput,
 };
-use sdtd_traffic::quantities::{format_local_time, format_percent, format_size, format_throughput};
 
 use super::cluster_tables::{
     TextTable, USAGE_HEADERS, format_host_usage_cells, format_number, format_or_question_mark,
@@ -12,7 +12,7 @@ use super::cluster_tables::{
 use super::style::{StatusMark, count_noun, strong};
 use super::table::format_table;
 
-/// The bytes per second that a good SD card writes for a long time.
+/// The sustained write throughput of a good SD card, in bytes per second.
 const SD_CARD_RATE: f64 = 20e6;
 
 /// Describes a benchmark's workload in one line, such as `100.0 MB/s of tweets, 3 replicas`.

@@ -8,8 +8,7 @@ use sdtd_monitor::{
     ClusterSnapshot, GroupSnapshot, HostSnapshot, HostUsage, InstanceSnapshot, ProcessState,
     TopicSnapshot,
 };
-use sdtd_traffic::offset_reset::OffsetChange;
-use sdtd_traffic::quantities::{format_percent, format_size, format_throughput};
+use sdtd_traffic::{OffsetChange, format_percent, format_size, format_throughput};
 
 use super::style::{count_noun, format_bytes, format_duration, remove_control_characters, strong};
 use super::table::format_table;
@@ -299,7 +298,11 @@ fn format_catch_up(group: &GroupSnapshot) -> String {
     match group.catch_up_s {
         Some(0.0) => "yes".to_owned(),
         Some(seconds) => format!("in {}", format_duration((seconds * 1000.0) as u64)),
-        None if group.partitions.iter().any(|one| one.is_beyond_end) => {
+        None if group
+            .partitions
+            .iter()
+            .any(|partition| partition.is_beyond_end) =>
+        {
             "no, beyond the end".to_owned()
         }
         None if group.lag.is_some() && group.members.is_empty() => "no, stopped".to_owned(),
@@ -386,7 +389,10 @@ pub fn format_group_details(group: &GroupSnapshot) -> String {
 #[must_use]
 pub fn beyond_end_notes(group: &GroupSnapshot) -> Vec<Problem> {
     let name = remove_control_characters(&group.name);
-    let partitions = group.partitions.iter().filter(|one| one.is_beyond_end);
+    let partitions = group
+        .partitions
+        .iter()
+        .filter(|partition| partition.is_beyond_end);
     let ids: Vec<_> = partitions.map(|partition| &partition.id).collect();
 
     let mut notes = Vec::new();

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use sdtd_inventory::Cluster;
 use sdtd_model::id::HostName;
-use sdtd_plan_model::connector_model::{ConnectorState, ConnectorsByService};
+use sdtd_plan_model::{ConnectorState, ConnectorsByService};
 
 use super::{Output, remove_control_characters};
 
@@ -16,11 +16,11 @@ use super::{Output, remove_control_characters};
 pub struct ConnectorRow {
     connector: String,
     /// The name of a `ConnectorState`; `absent` before its deploy, and `unknown` if no worker
-    /// answers.
+    /// responds.
     state: &'static str,
-    /// Whether all data flow.
+    /// Whether the connector's state is `Running`.
     pub healthy: bool,
-    /// Whether some data flow, while others are put aside.
+    /// Whether the connector passes some messages on, but rejects others.
     #[serde(skip)]
     pub is_rejecting: bool,
     tasks: usize,
@@ -78,11 +78,15 @@ pub fn write_connector_table(out: &mut Output, rows: &[ConnectorRow]) -> io::Res
             remove_control_characters(&row.connector),
             row.state.to_owned(),
             format!("{} of {}", row.working_tasks, row.tasks),
-            Vec::from_iter(row.hosts.iter().map(HostName::as_str)).join(", "),
+            row.hosts
+                .iter()
+                .map(HostName::as_str)
+                .collect::<Vec<_>>()
+                .join(", "),
         ]
     });
     let headers = ["Connector", "State", "Tasks", "Hosts"];
-    out.write_table(&headers, &Vec::from_iter(cells))?;
+    out.write_table(&headers, &cells.collect::<Vec<_>>())?;
 
     for row in rows.iter().filter(|row| !row.detail.is_empty()) {
         let line = format!("{}: {}", row.connector, row.detail);

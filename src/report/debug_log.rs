@@ -35,10 +35,10 @@ use super::style::remove_control_characters;
 pub const FILTER_VARIABLE: &str = "SDTD_LOG";
 /// How the names of our crates begin. Libraries are left out: they don't know what is secret.
 const OUR_CRATES: &str = "sdtd";
-/// The most bytes of one entry.
-const ENTRY_LIMIT: usize = 16 << 10;
-/// The most bytes that wait in memory for a run to begin.
-const BACKLOG_LIMIT: usize = 256 << 10;
+/// A log entry is truncated to this many bytes.
+const MAX_ENTRY_BYTES: usize = 16 << 10;
+/// The maximum size of the entries that are buffered in memory until a run begins.
+const MAX_BACKLOG_BYTES: usize = 256 << 10;
 
 static IS_ON_TERMINAL: AtomicBool = AtomicBool::new(false);
 static RUN_FILES: Mutex<RunFiles> = Mutex::new(RunFiles::new());
@@ -110,15 +110,15 @@ fn prepare_entry(raw: &str) -> String {
     let lines: Vec<String> = raw.lines().map(remove_control_characters).collect();
     let mut entry = mask_urls(&SecretMask::default().mask_text(&lines.join("\n    ")));
 
-    if entry.len() > ENTRY_LIMIT {
-        entry.truncate(entry.floor_char_boundary(ENTRY_LIMIT));
+    if entry.len() > MAX_ENTRY_BYTES {
+        entry.truncate(entry.floor_char_boundary(MAX_ENTRY_BYTES));
         entry.push('…');
     }
     entry + "\n"
 }
 
-/// Masks the login and the query of each URL. That of a package may have a token which the mask
-/// does not know.
+/// Masks the userinfo and the query of each URL. A package's URL may contain a token that the
+/// secret mask does not know.
 fn mask_urls(text: &str) -> String {
     static URL: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r#"(https?://)([^\s/@]+@)?([^\s?"]*)(\?[^\s"]*)?"#).expect("a valid pattern")
@@ -218,7 +218,7 @@ impl RunFiles {
         self.backlog.push_back(raw.to_owned());
         self.backlog_bytes += raw.len();
 
-        while self.backlog_bytes > BACKLOG_LIMIT
+        while self.backlog_bytes > MAX_BACKLOG_BYTES
             && let Some(oldest) = self.backlog.pop_front()
         {
             self.backlog_bytes -= oldest.len();
@@ -231,15 +231,13 @@ impl RunFiles {
 pub(super) struct DebugLogReporter {
     /// The cluster's state folder; `None` for a run without a log.
     state: Option<PathBuf>,
-    secrets: SecretMask,
     opened: Option<PathBuf>,
 }
 
 impl DebugLogReporter {
-    pub(super) fn new(state: Option<PathBuf>, secrets: SecretMask) -> Self {
+    pub(super) fn new(state: Option<PathBuf>) -> Self {
         Self {
             state,
-            secrets,
             opened: None,
         }
     }
@@ -265,7 +263,7 @@ impl Reporter for DebugLogReporter {
         }
 
         if is_worth_logging(&event.kind) {
-            let json = self.secrets.event_to_json(event)?;
+            let json = SecretMask::default().event_to_json(event)?;
             debug!(target: "sdtd::event", "{json}");
         }
         Ok(())
@@ -273,7 +271,7 @@ impl Reporter for DebugLogReporter {
 }
 
 impl Drop for DebugLogReporter {
-    /// `sdtd watch` goes on after each of its runs, and would push that run out of its file.
+    /// `sdtd watch` keeps logging after each run, which would evict that run's entries.
     fn drop(&mut self) {
         if let Some(path) = &self.opened {
             lock_run_files().open.retain(|file| file.path() != path);
@@ -324,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_that_would_show_nothing_is_refused() {
+    fn filter_with_unknown_level_or_target_is_rejected() {
         for text in ["degub", "1", "sdtd_host", "host=debug", "debug,"] {
             assert!(parse_filter(text).is_err(), "{text}");
         }
@@ -333,7 +331,7 @@ mod tests {
     #[test]
     fn a_secret_is_masked_before_its_entry_is_cut() {
         hide_secrets(vec!["planted-at-the-cut".to_owned()]);
-        let raw = "x".repeat(ENTRY_LIMIT - 10) + "planted-at-the-cut, and more\n";
+        let raw = "x".repeat(MAX_ENTRY_BYTES - 10) + "planted-at-the-cut, and more\n";
 
         let entry = prepare_entry(&raw);
 
@@ -341,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_masked_in_the_form_that_debug_gives_it() {
+    fn debug_escaped_secret_is_masked() {
         let secret = "planted\"with\u{200b}escapes";
         hide_secrets(vec![secret.to_owned()]);
 
@@ -351,9 +349,9 @@ mod tests {
     }
 
     #[test]
-    fn a_run_gets_the_latest_entries_from_before_it_began() {
+    fn backlog_is_capped_and_masked_when_a_run_begins() {
         let mut files = RunFiles::new();
-        for number in 0..BACKLOG_LIMIT / 100 {
+        for number in 0..MAX_BACKLOG_BYTES / 100 {
             files.write_entry(&format!("{number:200}\n"));
         }
         files.write_entry("planted-before-it-was-known\n");
@@ -364,6 +362,6 @@ mod tests {
         files.add_file(DebugLogFile::open(&path).unwrap());
 
         let text = std::fs::read_to_string(path).unwrap();
-        assert!(text.len() <= BACKLOG_LIMIT && text.ends_with("\n••••\n"));
+        assert!(text.len() <= MAX_BACKLOG_BYTES && text.ends_with("\n••••\n"));
     }
 }

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-/// The most bytes of one file.
-const SIZE_LIMIT: u64 = 2 << 20;
+/// The maximum size of one debug log.
+const MAX_FILE_BYTES: u64 = 2 << 20;
 /// How many debug logs of a cluster are kept.
-const KEPT_FILES: usize = 20;
+const MAX_KEPT_FILES: usize = 20;
 const EXTENSION: &str = "debug.log";
 /// The first line of a file that has lost its beginning.
 const CUT_NOTE: &str = "(earlier entries were dropped to limit the size of this file)";
@@ -53,7 +53,7 @@ impl DebugLogFile {
     /// Appends an entry without a buffer, so that it outlives a process that is killed.
     pub(super) fn append(&mut self, entry: &str) -> io::Result<()> {
         let length = entry.len() as u64;
-        if self.size + length > SIZE_LIMIT {
+        if self.size + length > MAX_FILE_BYTES {
             self.drop_older_half()?;
         }
         self.size += length;
@@ -65,12 +65,12 @@ impl DebugLogFile {
         let newer_half = &bytes[bytes.len() / 2..];
         let line_end = newer_half.iter().position(|byte| *byte == b'\n');
 
-        // Written aside, so that the log is whole at any moment. Temporary files are private too.
-        let mut aside = NamedTempFile::new_in(folder_of(&self.path))?;
-        aside.write_all(CUT_NOTE.as_bytes())?;
-        aside.write_all(&newer_half[line_end.unwrap_or_default()..])?;
+        // Replace the log atomically through a temporary file, which has mode 0600 too.
+        let mut temp_file = NamedTempFile::new_in(folder_of(&self.path))?;
+        temp_file.write_all(CUT_NOTE.as_bytes())?;
+        temp_file.write_all(&newer_half[line_end.unwrap_or_default()..])?;
 
-        self.file = aside.persist(&self.path)?;
+        self.file = temp_file.persist(&self.path)?;
         self.size = self.file.metadata()?.len();
         Ok(())
     }
@@ -82,13 +82,13 @@ pub(super) fn remove_old_debug_logs(newest: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder_of(newest))? {
         let path = entry?.path();
         if path != newest && path.to_string_lossy().ends_with(EXTENSION) {
-            // Not by name: a run that began long ago may still go on.
+            // Sort by mtime, not by name: a run that began long ago may still be active.
             others.push((path.metadata()?.modified()?, path));
         }
     }
 
     others.sort();
-    for (_, path) in others.iter().rev().skip(KEPT_FILES - 1) {
+    for (_, path) in others.iter().rev().skip(MAX_KEPT_FILES - 1) {
         fs::remove_file(path)?;
     }
     Ok(())
@@ -105,15 +105,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_log_keeps_its_end_and_stays_private() {
+    fn full_log_keeps_its_tail_and_mode_0600() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("runs/1.debug.log");
         let mut file = DebugLogFile::open(&path).unwrap();
 
-        let last = 3 * SIZE_LIMIT / 1000;
+        let last = 3 * MAX_FILE_BYTES / 1000;
         for number in 0..=last {
             file.append(&format!("{number:0999}\n")).unwrap();
-            assert!(path.metadata().unwrap().len() <= SIZE_LIMIT);
+            assert!(path.metadata().unwrap().len() <= MAX_FILE_BYTES);
         }
 
         let text = fs::read_to_string(&path).unwrap();
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn old_debug_logs_are_removed_and_the_logs_of_runs_stay() {
         let folder = tempfile::tempdir().unwrap();
-        let run_logs: Vec<PathBuf> = (0..KEPT_FILES + 2)
+        let run_logs: Vec<PathBuf> = (0..MAX_KEPT_FILES + 2)
             .map(|run| folder.path().join(format!("{run:02}.jsonl")))
             .collect();
 

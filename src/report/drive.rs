@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn driving_ends_with_the_last_sink() {
+    async fn reporting_ends_when_the_last_sink_is_dropped() {
         let (sink, receiver) = event_channel();
         let (out, seen) = super::super::Output::captured();
         let plain = super::super::PlainReporter::new(out, super::super::Verbosity::Verbose);

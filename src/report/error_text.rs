@@ -1,7 +1,7 @@
 //! How errors are written for people: failures before any run, the explanation of a code, and the
 //! reference.
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 use sdtd_model::error_code::{AREAS, ErrorCode, ErrorExplanation};
 use sdtd_model::event::Problem;
 
@@ -16,7 +16,7 @@ pub fn failure_text(failure: &CommandFailure) -> String {
 /// remedy.
 fn problem_text(problem: &Problem) -> String {
     let mut text = match problem.code {
-        // Its mistakes have codes of their own.
+        // The cause consists of rendered findings, each of which has its own code.
         Some(ErrorCode::InventoryInvalid) => problem.cause.clone(),
         Some(code) => format!("error[{code}]: {}", problem.cause),
         None => format!("error: {}", problem.cause),
@@ -70,7 +70,7 @@ failures of `--json` have it as `code`. `sdtd explain SDTD-LOCK-01` prints one e
 
 #[cfg(test)]
 mod tests {
-    use sdtd_model::error::FailureKind;
+    use crate::failure::FailureKind;
 
     use super::*;
 
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_of_an_inventory_are_shown_as_they_were_drawn() {
+    fn inventory_findings_are_printed_verbatim() {
         let drawn = "error[SDTD-INVENTORY-05]: there is no key `host`";
         let failure =
             CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InventoryInvalid, drawn);

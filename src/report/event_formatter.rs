@@ -14,7 +14,7 @@ use super::summary::summary_lines;
 pub enum Verbosity {
     /// Failures, warnings and the summary.
     Quiet,
-    /// What people want to see.
+    /// The default: phases, the plan, waves and checks.
     #[default]
     Normal,
     /// Each step, each host's facts, and notes.
@@ -31,15 +31,15 @@ pub(super) enum OutputLayout {
 }
 
 /// The time after which a wait is shown again with the same reason.
-const SAY_AGAIN_MS: u64 = 30_000;
-/// The least time after which a wait is shown again with a new reason.
-const SAY_NEW_MS: u64 = 10_000;
+const SAME_REASON_INTERVAL_MS: u64 = 30_000;
+/// The minimum time after which a wait is shown again with a new reason.
+const NEW_REASON_INTERVAL_MS: u64 = 10_000;
 
 /// Turns a run's events into lines for people, as the verbosity asks.
 #[derive(Debug)]
 pub(super) struct EventFormatter {
     level: Verbosity,
-    shape: OutputLayout,
+    layout: OutputLayout,
     progress: RunProgress,
     facts: FactsProgress,
     widths: ColumnWidths,
@@ -67,10 +67,10 @@ struct ColumnWidths {
 
 impl EventFormatter {
     /// Creates a formatter that has seen no events.
-    pub fn new(level: Verbosity, shape: OutputLayout) -> Self {
+    pub fn new(level: Verbosity, layout: OutputLayout) -> Self {
         Self {
             level,
-            shape,
+            layout,
             progress: RunProgress::default(),
             facts: FactsProgress::default(),
             widths: ColumnWidths::default(),
@@ -97,7 +97,7 @@ impl EventFormatter {
         match &event.kind {
             EventKind::StepFinished { .. } | EventKind::BatchStarted { .. } => {
                 lines.extend(self.format_step(event));
-                if let Some(ended) = ended.filter(|_| self.shape == OutputLayout::Lines) {
+                if let Some(ended) = ended.filter(|_| self.layout == OutputLayout::Lines) {
                     let line = lines::batch_finished(&ended, self.widths.host);
                     lines.extend(self.line_at(Verbosity::Normal, line));
                 }
@@ -119,7 +119,7 @@ impl EventFormatter {
                 lines.extend(self.line_at(Verbosity::Normal, line));
             }
             EventKind::Phase { name } => {
-                // It is a part of planning, whose heading would have nothing below it.
+                // The phase `moves` is part of planning, and prints nothing below its heading.
                 let level = match name.as_str() {
                     "moves" => Verbosity::Verbose,
                     _ => Verbosity::Normal,
@@ -151,7 +151,7 @@ impl EventFormatter {
             }
             EventKind::BackupProgress { service, done } => {
                 let text = format!("{} copied", format_bytes(*done));
-                if self.shape == OutputLayout::Lines
+                if self.layout == OutputLayout::Lines
                     && self.should_report_wait("backup", service, &text, event.at_ms)
                 {
                     let line = lines::package_progress(service, &text);
@@ -164,8 +164,8 @@ impl EventFormatter {
             EventKind::Note { text } => {
                 lines.extend(self.line_at(Verbosity::Verbose, lines::note_line(text)))
             }
-            EventKind::RunFinished(sum) if sum.headline.is_empty() => {}
-            EventKind::RunFinished(sum) => lines.extend(summary_lines(sum)),
+            EventKind::RunFinished(summary) if summary.headline.is_empty() => {}
+            EventKind::RunFinished(summary) => lines.extend(summary_lines(summary)),
         }
         lines
     }
@@ -233,7 +233,7 @@ impl EventFormatter {
             EventKind::WaveStarted { wave, batches, .. } => {
                 let line = lines::wave_started(wave, *batches);
                 self.line_at(Verbosity::Normal, line)
-                    .filter(|_| self.shape == OutputLayout::Lines)
+                    .filter(|_| self.layout == OutputLayout::Lines)
             }
             EventKind::WaveFinished { wave, outcome } => {
                 self.waits.retain(|(of, _), _| of != wave);
@@ -246,7 +246,7 @@ impl EventFormatter {
                 )
             }
             EventKind::Waiting { wave, who, why } => {
-                if self.shape == OutputLayout::Live
+                if self.layout == OutputLayout::Live
                     || !self.should_report_wait(wave, who, why, event.at_ms)
                 {
                     return None;
@@ -261,8 +261,8 @@ impl EventFormatter {
     fn format_transfer(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::Package { package, doing, .. } => {
-                let news = self.doing.insert((package.clone(), doing.clone()));
-                let shown = news && self.shape == OutputLayout::Lines;
+                let is_new = self.doing.insert((package.clone(), doing.clone()));
+                let shown = is_new && self.layout == OutputLayout::Lines;
                 self.line_at(Verbosity::Normal, lines::package_progress(package, doing))
                     .filter(|_| shown)
             }
@@ -291,21 +291,21 @@ impl EventFormatter {
         }
     }
 
-    /// Whether to show a wait now; if so, it notes that. A new wait is shown at once.
+    /// Rate-limits the lines about a wait, and records when one is shown. The first is immediate.
     fn should_report_wait(&mut self, wave: &str, who: &str, why: &str, at_ms: u64) -> bool {
         let key = (wave.to_owned(), who.to_owned());
-        let news = self.waits.get(&key).is_none_or(|(said, when)| {
-            let pause = if said == why {
-                SAY_AGAIN_MS
+        let is_due = self.waits.get(&key).is_none_or(|(last_reason, when)| {
+            let pause = if last_reason == why {
+                SAME_REASON_INTERVAL_MS
             } else {
-                SAY_NEW_MS
+                NEW_REASON_INTERVAL_MS
             };
             at_ms.saturating_sub(*when) >= pause
         });
-        if news {
+        if is_due {
             self.waits.insert(key, (why.to_owned(), at_ms));
         }
-        news
+        is_due
     }
 }
 

@@ -8,7 +8,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::DesiredJob;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_model::text_for_people::group_digits;
-use sdtd_plan_model::job_model::{JobFlow, JobState, JobsByEngine, ObservedJob, RolloutPhase};
+use sdtd_plan_model::{JobFlow, JobState, JobsByEngine, ObservedJob, RolloutPhase};
 
 use super::output::Output;
 use super::style::remove_control_characters;
@@ -18,19 +18,19 @@ use super::style::remove_control_characters;
 pub struct JobRow {
     job: JobName,
     engine: ServiceName,
-    /// The name of a [`JobState`], or `unknown` if the engine does not answer.
+    /// The name of a [`JobState`], or `unknown` if the engine does not respond.
     state: &'static str,
-    /// Whether it is running or has finished.
+    /// Whether the job is running or has finished.
     pub healthy: bool,
-    /// Whether the inventory no longer has it on this engine.
+    /// Whether the inventory no longer has the job on this engine.
     pub removed: bool,
     #[serde(flatten)]
     flow: JobFlow,
     detail: String,
     error: Vec<String>,
-    /// The ID of its latest run.
+    /// The ID of the job's latest run.
     run: Option<String>,
-    /// The state from which it would continue, if it is not active.
+    /// The savepoint or checkpoint from which the job would resume, if it is not active.
     restore_point: Option<String>,
 }
 
@@ -78,7 +78,8 @@ impl JobRow {
     }
 }
 
-/// Only a plan knows the values of a job's secrets, so they don't count here.
+/// Whether the deployed job differs from the inventory. Secrets are ignored, since only a plan
+/// knows their values.
 fn has_other_version(wanted: &DesiredJob, deployed: &ObservedJob) -> bool {
     let mut deployed = deployed.record.run.definition.clone();
     deployed.secrets_digest.clear();

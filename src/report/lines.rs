@@ -1,5 +1,4 @@
-//! The wording of a run, once: from an event to the lines that people read, on a terminal or in a
-//! file.
+//! Formats a run's events as human-readable lines, shared by the terminal and plain reporters.
 //!
 //! Pure functions; which of the lines are shown, and when, is decided in `event_formatter`.
 
@@ -144,7 +143,7 @@ pub(super) fn wave_finished(
     outcome: &Outcome,
     now_ms: u64,
 ) -> String {
-    let (mark, said) = match outcome {
+    let (mark, detail) = match outcome {
         Outcome::Changed | Outcome::Ok { .. } if wave.changed > 0 => {
             (StatusMark::Done, String::new())
         }
@@ -156,9 +155,9 @@ pub(super) fn wave_finished(
 
     let title = strong(&remove_control_characters(title));
     let mut parts = Vec::new();
-    let said = remove_control_characters(&said);
-    if !said.is_empty() {
-        parts.push(said);
+    let detail = remove_control_characters(&detail);
+    if !detail.is_empty() {
+        parts.push(detail);
     }
     if matches!(mark, StatusMark::Done | StatusMark::Held) && wave.host_count() > 0 {
         parts.push(count_noun(wave.host_count(), "host"));
@@ -174,7 +173,7 @@ pub(super) fn wave_finished(
 
 /// Returns the line for a host's finished batch: its wave, steps, changes and duration.
 ///
-/// Waves run side by side, so the title above the line may be that of another one.
+/// The line names its wave, since waves run concurrently and the title above may be another wave's.
 pub(super) fn batch_finished(ended: &FinishedBatch, width: usize) -> String {
     let (mark, changed) = match ended.changed {
         0 => (StatusMark::Held, "unchanged".to_owned()),
@@ -199,7 +198,7 @@ pub(super) fn step_finished(
     outcome: &Outcome,
     ms: u64,
 ) -> String {
-    let (mark, said) = match outcome {
+    let (mark, detail) = match outcome {
         Outcome::Changed => (StatusMark::Done, String::new()),
         Outcome::Ok { detail } => (StatusMark::Held, detail.clone().unwrap_or_default()),
         Outcome::Failed { error } => (StatusMark::Failed, error.cause.clone()),
@@ -210,12 +209,12 @@ pub(super) fn step_finished(
     } else {
         format_duration(ms)
     };
-    status_row(mark, host, width, &with_detail(step, &said), &time)
+    status_row(mark, host, width, &with_detail(step, &detail), &time)
 }
 
 /// Returns the line for a finished check, with its result and error code.
 pub(super) fn check_finished(who: &str, width: usize, what: &str, outcome: &Outcome) -> String {
-    let (mark, said) = match outcome {
+    let (mark, detail) = match outcome {
         Outcome::Changed => (StatusMark::Done, String::new()),
         Outcome::Ok { detail } => (StatusMark::Done, detail.clone().unwrap_or_default()),
         Outcome::Failed { error } => (StatusMark::Failed, error.cause.clone()),
@@ -230,7 +229,7 @@ pub(super) fn check_finished(who: &str, width: usize, what: &str, outcome: &Outc
         mark,
         who,
         width,
-        &with_detail(what, &said),
+        &with_detail(what, &detail),
         tail.trim_start(),
     )
 }
@@ -309,14 +308,14 @@ fn help_line(help: &str) -> String {
 }
 
 /// Returns `WHAT: DETAIL`, or only `WHAT` if the detail is empty.
-fn with_detail(what: &str, said: &str) -> String {
-    if said.is_empty() {
+fn with_detail(what: &str, detail: &str) -> String {
+    if detail.is_empty() {
         remove_control_characters(what)
     } else {
         format!(
             "{}: {}",
             remove_control_characters(what),
-            remove_control_characters(said)
+            remove_control_characters(detail)
         )
     }
 }

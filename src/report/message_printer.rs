@@ -6,9 +6,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use sdtd_driver::messaging::{MessageSink, StoredMessage};
-use sdtd_traffic::message_filter::{FilterVerdict, MessageFilter};
-use sdtd_traffic::message_text::{MessageFormat, write_escaped};
-use sdtd_traffic::quantities::format_local_time;
+use sdtd_traffic::{FilterVerdict, MessageFilter, MessageFormat, format_local_time, write_escaped};
 
 use super::ask::print_note;
 use super::event_formatter::Verbosity;
@@ -18,15 +16,15 @@ use super::style::count_noun;
 pub struct PrinterOptions {
     /// The form of a line.
     pub format: MessageFormat,
-    /// The messages that are wanted.
+    /// Selects the messages to print.
     pub filter: MessageFilter,
-    /// Verbose adds the place and key to text and hex; quiet leaves out the summary.
+    /// Verbose adds partition, offset, time and key to text and hex; quiet omits the summary.
     pub verbosity: Verbosity,
     /// The number of printed messages after which reading ends.
     pub count: Option<u64>,
-    /// The most messages that are printed in a second; further ones are skipped.
+    /// The maximum number of messages printed per second; further ones are skipped.
     pub max_per_second: Option<u64>,
-    /// The most bytes of a value that text and hex show.
+    /// The text and hex formats truncate a value to this many bytes.
     pub max_value_bytes: usize,
 }
 
@@ -102,7 +100,7 @@ impl MessagePrinter {
     }
 
     /// Writes a message as a line to the buffered output; verbose text and hex begin with its
-    /// place, time and key.
+    /// partition, offset, time and key.
     fn write_line(&mut self, message: &StoredMessage) -> io::Result<()> {
         let PrinterOptions {
             format,
@@ -155,7 +153,7 @@ impl MessageSink for MessagePrinter {
         }
     }
 
-    /// Once a second it also says how many messages were skipped, and begins to count anew.
+    /// Flushes stdout. Once a second it also reports skipped messages and resets the rate limit.
     fn flush(&mut self) -> ControlFlow<()> {
         if self.write_result.is_ok() {
             self.write_result = self.output.flush();

@@ -1,6 +1,6 @@
 //! Sends alerts to a webhook or a command, for `sdtd watch` and for the dashboards on the hosts.
 //!
-//! 1. An alert is sent once when it has lasted, and once when it is over. Secrets are masked.
+//! 1. An alert is sent once when it fires, and once when it is resolved. Secrets are masked.
 //! 2. While a run of sdtd is active, alerts that a run can cause are held back.
 //! 3. A message that reached no channel stays due, so it is sent again.
 
@@ -18,14 +18,13 @@ use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_monitor::ClusterSnapshot;
-use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
+use sdtd_monitor::{Alert, AlertChange, ClusterSnapshot, OpenAlerts};
 
 use super::secret_mask::SecretMask;
 use super::style::remove_control_characters;
 
 /// How long a webhook or a command may take.
-const DEADLINE: Duration = Duration::from_secs(30);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The message that an alert has begun or is over, or a test message.
 #[derive(Debug, Default, Serialize)]
@@ -39,9 +38,9 @@ pub struct AlertNotification {
     host: String,
     cause: String,
     help: String,
-    /// All of it for people, under the name that Slack and Mattermost read.
+    /// The whole notification as readable text, in the field that Slack and Mattermost read.
     pub text: String,
-    /// The same text, under the name that Discord reads.
+    /// The same text, in the field that Discord reads.
     content: String,
 }
 
@@ -95,27 +94,28 @@ impl AlertNotification {
     }
 }
 
-/// What became of a notification.
+/// The outcome of sending a notification.
 pub(crate) struct AlertDelivery {
     pub notification: AlertNotification,
-    /// Whether it counts as sent. Once one channel has it, sending it again would flood that one.
+    /// Whether the notification counts as sent. One successful channel is enough, since retries
+    /// would flood that channel with duplicates.
     pub is_sent: bool,
-    /// The failure of the first channel that did not take it.
+    /// The error of the first channel that failed.
     pub result: Result<(), Problem>,
 }
 
 /// Decides which alerts are due, and sends them to an optional webhook and an optional command.
 pub struct AlertSender {
-    /// The address to which each is posted as JSON.
+    /// The URL to which each alert is posted as JSON.
     pub webhook: Option<reqwest::Url>,
-    /// The shell command that is run for each.
+    /// The shell command that is run for each alert.
     pub command: Option<String>,
     /// The time that replaces the delays of all alerts.
     pub alert_after: Option<Duration>,
 }
 
 impl AlertSender {
-    /// Lists the begins of `current` alerts and the ends of `open` ones that are to be sent now.
+    /// Lists the notifications that are due: `current` alerts that fire, `open` ones that resolved.
     pub(crate) fn list_due_changes(
         &self,
         open: &OpenAlerts,
@@ -128,15 +128,15 @@ impl AlertSender {
         changes
     }
 
-    /// Tests whether the webhook's server answers at all, without sending it an alert.
+    /// Tests whether the webhook's server responds at all, without sending it an alert.
     ///
     /// # Errors
-    /// With the cause, if it does not.
+    /// When the server is unreachable.
     pub(crate) async fn reach_webhook(&self) -> anyhow::Result<()> {
         if let Some(url) = &self.webhook {
             let request = create_webhook_client()?.head(url.join("/")?);
-            let answer = request.send().await.map_err(reqwest::Error::without_url);
-            answer.context("the webhook failed")?;
+            let response = request.send().await.map_err(reqwest::Error::without_url);
+            response.context("the webhook failed")?;
         }
         Ok(())
     }
@@ -172,7 +172,7 @@ impl AlertSender {
     }
 }
 
-/// Reads what a sender remembers from a JSON file.
+/// Loads the record of sent alerts from a JSON file.
 ///
 /// It starts afresh if the file is missing or damaged, which at worst repeats an alert.
 pub(crate) fn load_alert_memory<T: DeserializeOwned + Default>(path: &Path) -> T {
@@ -182,7 +182,7 @@ pub(crate) fn load_alert_memory<T: DeserializeOwned + Default>(path: &Path) -> T
         .unwrap_or_default()
 }
 
-/// Writes what a sender remembers to a JSON file, replacing it in one step.
+/// Writes the record of sent alerts to a JSON file atomically.
 pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Result<()> {
     let folder = path.parent().unwrap_or(path);
     std::fs::create_dir_all(folder)?;
@@ -196,20 +196,20 @@ pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Res
 fn create_webhook_client() -> reqwest::Result<reqwest::Client> {
     // This fails only if a provider is installed already, which works as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    // A redirect would drop the body, and might lead to a login page that answers 200.
+    // A redirect would drop the body, and might lead to a login page that returns 200.
     let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    // Besides the system's own, of which a small host may have none.
+    // Add bundled root CAs to the system's trust store, which may be empty on a small host.
     let authorities = TLS_SERVER_ROOT_CERTS
         .iter()
         .filter_map(|der| reqwest::Certificate::from_der(der).ok());
     client
         .tls_certs_merge(authorities)
-        .connect_timeout(DEADLINE / 6)
-        .timeout(DEADLINE)
+        .connect_timeout(DELIVERY_TIMEOUT / 6)
+        .timeout(DELIVERY_TIMEOUT)
         .build()
 }
 
-/// Posts an alert as JSON. Errors do not show the address, which is a secret.
+/// Posts an alert as JSON. Errors omit the URL, which is a secret.
 async fn post_to_webhook(
     url: &reqwest::Url,
     notification: &AlertNotification,
@@ -261,7 +261,7 @@ async fn run_alert_command(command: &str, notification: &AlertNotification) -> a
         // A command that only reads its environment closes its input early.
         let _ = input.write_all(format!("{text}\n").as_bytes()).await;
     }
-    let status = tokio::time::timeout(DEADLINE, child.wait()).await??;
+    let status = tokio::time::timeout(DELIVERY_TIMEOUT, child.wait()).await??;
     ensure!(status.success(), "{status}");
     Ok(())
 }

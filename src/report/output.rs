@@ -1,7 +1,7 @@
 //! Where text leaves the program: stdout with colour or without, or a test's memory.
 //!
 //! Every line passes here, so here secrets are hidden, colour is taken out where it does not
-//! belong, and a reader that went away (`sdtd status | head`) counts as success.
+//! belong, and a broken pipe (`sdtd status | head`) counts as success.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,7 +28,7 @@ pub struct Output {
     colour: bool,
     secrets: SecretMask,
     closed: bool,
-    /// Whether it is standard output, whose terminal decides where long lines wrap.
+    /// Whether the writer is stdout, whose terminal decides where long lines wrap.
     is_stdout: bool,
 }
 
@@ -41,14 +41,13 @@ impl std::fmt::Debug for Output {
 }
 
 impl Output {
-    /// Creates an output to stdout that masks these secrets. It has colors on a terminal, unless
-    /// `NO_COLOR` is set.
+    /// Creates an output to stdout. It has colors on a terminal, unless `NO_COLOR` is set.
     #[must_use]
-    pub fn stdout(secrets: SecretMask) -> Self {
+    pub fn stdout() -> Self {
         let choice = anstream::AutoStream::choice(&io::stdout());
         Self {
             is_stdout: true,
-            ..Self::to_writer(io::stdout(), choice).with_mask(secrets)
+            ..Self::to_writer(io::stdout(), choice)
         }
     }
 
@@ -113,8 +112,8 @@ impl Output {
 
     /// Writes a text and a line break. Secrets are masked.
     pub fn write_line(&mut self, text: &str) -> io::Result<()> {
-        let dressed = self.format_text(text);
-        self.write_raw(&format!("{dressed}\n"))
+        let formatted = self.format_text(text);
+        self.write_raw(&format!("{formatted}\n"))
     }
 
     /// Returns the number of columns; `None` unless the output is a terminal.
@@ -241,7 +240,7 @@ impl Output {
 /// `hide_secrets`.
 #[must_use]
 pub fn standard_output() -> Output {
-    Output::stdout(SecretMask::default())
+    Output::stdout()
 }
 
 /// Colors a line of a diff by its first characters. Control characters are removed.
@@ -295,8 +294,8 @@ impl Write for CapturedOutput {
 mod tests {
     use super::*;
 
-    struct Gone;
-    impl Write for Gone {
+    struct ClosedPipe;
+    impl Write for ClosedPipe {
         fn write(&mut self, _: &[u8]) -> io::Result<usize> {
             Err(io::ErrorKind::BrokenPipe.into())
         }
@@ -306,14 +305,14 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_went_away_is_no_failure() {
-        let mut out = Output::to_writer(Gone, ColorChoice::Never);
+    fn broken_pipe_is_not_an_error() {
+        let mut out = Output::to_writer(ClosedPipe, ColorChoice::Never);
         assert!(out.write_line("one").is_ok());
         assert!(out.write_json(&["two"]).is_ok());
     }
 
     #[test]
-    fn colour_stays_out_of_pipes() {
+    fn color_is_stripped_unless_enabled() {
         let diff = "--- a\n+++ b\n@@ -1 +1 @@\n-heap=1\n+heap=2\n same";
         let (mut out, seen) = Output::captured();
         out.write_diff(diff).expect("memory takes all");
@@ -331,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_hidden_in_every_form() {
+    fn secrets_are_masked_in_lines_json_tables_and_diffs() {
         let (out, seen) = Output::captured();
         let mut out = out.with_mask(SecretMask::new(["hunter2"]));
         out.write_line("pw hunter2").expect("memory takes all");

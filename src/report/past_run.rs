@@ -12,7 +12,7 @@ use super::run_log::read_log;
 /// The summary of an earlier run.
 #[derive(Debug, Clone, Serialize)]
 pub struct PastRun {
-    /// Its ID.
+    /// The run's ID.
     pub run: String,
     /// The cluster's name.
     pub cluster: String,
@@ -24,9 +24,9 @@ pub struct PastRun {
     pub took_ms: u64,
     /// The exit code; `None` if the run was killed or has not ended.
     pub exit: Option<u8>,
-    /// Its result in one line.
+    /// The run's result in one line.
     pub result: String,
-    /// The path of its log.
+    /// The path of the run's log.
     #[serde(skip)]
     pub log: PathBuf,
 }
@@ -49,20 +49,20 @@ pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
         return None;
     };
 
-    // These print their own results, and log no summary.
+    // These commands print their own results, and log no summary.
     if ["plan", "drill load", "drill check", "secret", "support"].contains(&command.as_str()) {
         return None;
     }
 
     let last = events.last()?;
     let end = events.iter().rev().find_map(|event| match &event.kind {
-        EventKind::RunFinished(sum) => Some(sum),
+        EventKind::RunFinished(summary) => Some(summary),
         _ => None,
     });
     let result = match end {
         None => "killed, or still running",
-        Some(sum) if !sum.headline.is_empty() => &sum.headline,
-        Some(sum) if sum.exit == 0 => "done",
+        Some(summary) if !summary.headline.is_empty() => &summary.headline,
+        Some(summary) if summary.exit == 0 => "done",
         Some(_) => "failed",
     };
     Some(PastRun {
@@ -70,8 +70,8 @@ pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
         cluster: cluster.clone(),
         command: command.clone(),
         time: *time,
-        took_ms: end.map_or(last.at_ms, |sum| sum.took_ms),
-        exit: end.map(|sum| sum.exit),
+        took_ms: end.map_or(last.at_ms, |summary| summary.took_ms),
+        exit: end.map(|summary| summary.exit),
         result: result.to_owned(),
         log,
     })

@@ -1,4 +1,4 @@
-//! Plain lines for pipes, files and continuous integration: nothing moves, nothing is taken back.
+//! Plain lines for pipes, files and continuous integration: append-only, without redrawing.
 
 use std::io;
 

@@ -113,7 +113,7 @@ impl RunProgress {
         host: &HostName,
         outcome: &Outcome,
     ) -> Option<FinishedBatch> {
-        let sum = self.waves.entry(wave.to_owned()).or_default();
+        let wave_progress = self.waves.entry(wave.to_owned()).or_default();
         let batch = self
             .batches
             .entry((wave.to_owned(), host.clone()))
@@ -122,21 +122,21 @@ impl RunProgress {
         match outcome {
             Outcome::Changed => {
                 batch.changed += 1;
-                sum.changed += 1;
+                wave_progress.changed += 1;
             }
             Outcome::Failed { .. } => {
-                sum.failed.insert(host.clone());
+                wave_progress.failed.insert(host.clone());
             }
             Outcome::Ok { .. } | Outcome::Skipped { .. } => {}
         }
 
-        // What follows a failure on its host is only skipped.
+        // A failed step ends the batch, since the host's remaining steps are skipped.
         if batch.ended || !(batch.seen >= batch.steps || outcome.is_failed()) {
             return None;
         }
 
         batch.ended = true;
-        sum.ended += 1;
+        wave_progress.ended += 1;
         (!outcome.is_failed()).then(|| FinishedBatch {
             wave: wave.to_owned(),
             host: host.clone(),

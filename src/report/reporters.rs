@@ -18,8 +18,6 @@ pub enum OutputFormat {
     /// Live on a terminal, plain lines elsewhere.
     #[default]
     Auto,
-    /// Plain lines.
-    Plain,
     /// One JSON object an event.
     Json,
 }
@@ -29,10 +27,8 @@ pub enum OutputFormat {
 pub struct OutputOptions {
     /// The format of standard output.
     pub format: OutputFormat,
-    /// How much of it; of no concern to [`OutputFormat::Json`].
+    /// The verbosity of standard output; ignored by [`OutputFormat::Json`].
     pub level: Verbosity,
-    /// The secrets to mask.
-    pub secrets: SecretMask,
     /// The folder for logs of runs; `None` writes no log.
     pub state: Option<PathBuf>,
 }
@@ -42,8 +38,8 @@ type OutputSink = Box<dyn Reporter + Send>;
 
 /// Passes every event to the reporter for standard output and to the run's log.
 ///
-/// One that cannot write is dropped with a warning to the others: a full disk ends a log, not a
-/// deploy.
+/// A reporter that cannot write is dropped with a warning to the others, so that a full disk ends
+/// the log but not the deploy.
 #[derive(Default)]
 pub struct Reporters {
     sinks: Vec<OutputSink>,
@@ -63,7 +59,7 @@ impl Reporters {
     /// run's log.
     #[must_use]
     pub fn new(options: &OutputOptions) -> Self {
-        let out = Output::stdout(options.secrets.clone());
+        let out = Output::stdout();
         let mut screen = TerminalScreen::default();
         let mut sinks: Vec<OutputSink> = Vec::new();
         let can_redraw = Output::is_terminal() && !is_debug_log_on_terminal();
@@ -74,15 +70,12 @@ impl Reporters {
                 screen = terminal.terminal_screen();
                 sinks.push(Box::new(terminal));
             }
-            OutputFormat::Auto | OutputFormat::Plain => {
-                sinks.push(Box::new(PlainReporter::new(out, options.level)))
-            }
+            OutputFormat::Auto => sinks.push(Box::new(PlainReporter::new(out, options.level))),
         }
         if let Some(state) = &options.state {
-            sinks.push(Box::new(RunLog::new(state, options.secrets.clone())));
+            sinks.push(Box::new(RunLog::new(state, SecretMask::default())));
         }
-        let debug_log = DebugLogReporter::new(options.state.clone(), options.secrets.clone());
-        sinks.push(Box::new(debug_log));
+        sinks.push(Box::new(DebugLogReporter::new(options.state.clone())));
         Self { sinks, screen }
     }
 

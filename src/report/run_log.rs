@@ -11,8 +11,8 @@ use sdtd_model::event::{Event, EventKind};
 
 use super::{Reporter, SecretMask};
 
-/// The least time between two logged progress events of a transfer.
-const PROGRESS_MS: u64 = 1000;
+/// The minimum time between two logged progress events of a transfer.
+const MIN_PROGRESS_INTERVAL_MS: u64 = 1000;
 
 /// Why the log of a run can't be read: the file is unreadable, or one of its lines is not an event.
 #[derive(Debug, thiserror::Error)]
@@ -20,20 +20,20 @@ pub enum RunLogError {
     /// The file could not be read.
     #[error("cannot read the run's log {path}", path = path.display())]
     Read {
-        /// The file.
+        /// The log's path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
     /// A line in the middle is not an event that this version knows.
     #[error("line {line} of {path} is not an event", path = path.display())]
     Line {
-        /// The file.
+        /// The log's path.
         path: PathBuf,
         /// Which line, counted from 1.
         line: usize,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: serde_json::Error,
     },
@@ -45,10 +45,10 @@ pub struct RunLog {
     state: PathBuf,
     secrets: SecretMask,
     file: Option<(PathBuf, File)>,
-    /// The events before the start of the run, which names the file.
+    /// Events that are buffered until `RunStarted`, whose run ID names the file.
     early: Vec<Event>,
     /// When the progress of each transfer was last logged, in milliseconds of the run.
-    kept: BTreeMap<String, u64>,
+    last_progress_ms: BTreeMap<String, u64>,
 }
 
 impl RunLog {
@@ -61,7 +61,7 @@ impl RunLog {
             secrets,
             file: None,
             early: Vec::new(),
-            kept: BTreeMap::new(),
+            last_progress_ms: BTreeMap::new(),
         }
     }
 
@@ -82,7 +82,7 @@ impl RunLog {
             fs::create_dir_all(dir).map_err(|error| error_with_path(dir, &error))?;
         }
 
-        // Plans and service logs are nobody else's business on a shared machine.
+        // Mode 0600: other users of this machine must not read plans and service logs.
         let mut options = OpenOptions::new();
         let opened = options.create(true).append(true).mode(0o600).open(&path);
         let file = opened.map_err(|error| error_with_path(&path, &error))?;
@@ -92,7 +92,7 @@ impl RunLog {
 
     fn write_event(&mut self, event: &Event) -> io::Result<()> {
         let line = self.secrets.event_to_json(event)? + "\n";
-        // One write a line, straight to the kernel: it outlives this process.
+        // One unbuffered write per line, so that the line survives if this process is killed.
         match &mut self.file {
             Some((path, file)) => file
                 .write_all(line.as_bytes())
@@ -119,11 +119,13 @@ impl RunLog {
             _ => return false,
         };
 
-        let logged = self.kept.get(&key);
-        if !ended && logged.is_some_and(|at| event.at_ms.saturating_sub(*at) < PROGRESS_MS) {
+        let logged = self.last_progress_ms.get(&key);
+        if !ended
+            && logged.is_some_and(|at| event.at_ms.saturating_sub(*at) < MIN_PROGRESS_INTERVAL_MS)
+        {
             return true;
         }
-        self.kept.insert(key, event.at_ms);
+        self.last_progress_ms.insert(key, event.at_ms);
         false
     }
 }

@@ -1,7 +1,7 @@
-//! The last barrier before a screen or a file: known secrets become dots.
+//! Masks known secrets with dots, as the last step before output reaches a screen or a file.
 //!
-//! Nothing secret should reach an event at all. This is for the day that a service prints its own
-//! password into a log line.
+//! Nothing secret should reach an event at all. The mask is a safety net, for example for a service
+//! that logs its own password.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,11 +12,11 @@ use sdtd_model::event::Event;
 use sdtd_model::format::list_written_forms;
 use sdtd_model::secret::{DOTS, is_secret_key, mask_all};
 
-/// The least length of a secret that is masked; shorter ones would match parts of ordinary words.
-const SHORTEST: usize = 4;
+/// Secrets shorter than this are not masked, since they would match parts of ordinary words.
+const MIN_SECRET_LENGTH: usize = 4;
 
 /// The JSON fields that are not masked: names and format tags, without which a log can't be parsed.
-const KEPT: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
+const UNMASKED_FIELDS: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
 
 /// The texts that every mask replaces. Global, since secrets are read from hosts after outputs were
 /// opened.
@@ -71,7 +71,7 @@ impl SecretMask {
                 }
             }
         }
-        needles.retain(|needle| needle.chars().count() >= SHORTEST);
+        needles.retain(|needle| needle.chars().count() >= MIN_SECRET_LENGTH);
         needles.sort();
         needles.dedup();
         Self { needles }
@@ -87,7 +87,7 @@ impl SecretMask {
             .chain(&self.needles)
             .filter(|needle| text.contains(*needle))
             .collect();
-        // The longest first, so that a secret inside another one leaves no rest of it.
+        // Longest first: masking a secret inside a longer one would leave the rest of that visible.
         found.sort_by_key(|needle| std::cmp::Reverse(needle.len()));
         for needle in found {
             masked = masked.replace(needle, DOTS);
@@ -118,7 +118,7 @@ impl SecretMask {
             Value::Array(items) => items.iter_mut().for_each(|item| self.mask_value(item)),
             Value::Object(fields) => {
                 for (key, field) in fields {
-                    if !(field.is_string() && KEPT.contains(&key.as_str())) {
+                    if !(field.is_string() && UNMASKED_FIELDS.contains(&key.as_str())) {
                         self.mask_value(field);
                     }
                 }
@@ -184,7 +184,7 @@ mod tests {
     use sdtd_model::event::{EventKind, SCHEMA};
 
     #[test]
-    fn secrets_become_dots_the_longest_first() {
+    fn longest_secret_is_masked_first() {
         let secrets = SecretMask::new(["hunter2", "hunter2-and-more", "abc", ""]);
         assert_eq!(
             secrets.mask_text("a=hunter2-and-more b=hunter2 abc"),
@@ -194,20 +194,20 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_that_a_file_escapes_is_hidden_when_it_is_escaped_again() {
+    fn doubly_escaped_secret_is_masked() {
         let secrets = SecretMask::new(["it's-secret"]);
         let field = format!("{:?}", r"password='it'\''s-secret'");
         assert!(!secrets.mask_text(&field).contains("s-secret"), "{field}");
     }
 
     #[test]
-    fn every_line_of_a_key_is_hidden() {
+    fn each_line_of_a_multiline_secret_is_masked() {
         let secrets = SecretMask::new(["-----BEGIN-----\nMIIEabcd\n-----END-----\n"]);
         assert_eq!(secrets.mask_text("found MIIEabcd here"), "found •••• here");
     }
 
     #[test]
-    fn what_is_given_away_hides_what_looks_secret_too() {
+    fn masking_for_sharing_also_covers_secret_looking_keys() {
         let secrets = SecretMask::new(["hunter2"]);
         let mut value = serde_json::json!({
             "text": "said hunter2\nmy.password=x", "fixed": { "a.token": 7, "b": [1, "hunter2"] },
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_with_a_secret_stays_json() {
+    fn masked_event_is_still_valid_json() {
         let secrets = SecretMask::new(["pa\"ss\\word", "note"]);
         let text = "said pa\"ss\\word, note".to_owned();
         let event = Event {

@@ -10,17 +10,17 @@ pub use sdtd_model::units::{format_bytes, format_duration};
 /// The mark that begins a line, such as `✓`: done, unchanged, failed, skipped, warning or waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatusMark {
-    /// Done or proven.
+    /// The step or check succeeded.
     Done,
     /// Nothing had to change.
     Held,
-    /// It failed.
+    /// The step or check failed.
     Failed,
-    /// It was not tried.
+    /// The step or check was not attempted.
     Skipped,
     /// A warning; the run continues.
     Warning,
-    /// It is waited for.
+    /// The run is waiting for a host or an instance.
     Waiting,
 }
 
@@ -78,13 +78,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_has_its_noun_in_the_right_number() {
+    fn count_noun_pluralizes() {
         assert_eq!(count_noun(1, "host"), "1 host");
         assert_eq!(count_noun(0, "batch"), "0 batches");
     }
 
     #[test]
-    fn a_hosts_words_cannot_move_the_cursor() {
+    fn escape_sequences_and_control_characters_are_removed() {
         assert_eq!(
             remove_control_characters("\x1b[2J\x1b[1;31mboom\x1b[0m\r\nat\tline 3 "),
             "boom  at line 3"

@@ -15,8 +15,8 @@ use super::style::{
 use super::table::format_table;
 
 /// The exit code of a plan with changes to make.
-const PENDING: u8 = 10;
-const WORK_ON_IT: &str =
+const EXIT_PENDING: u8 = crate::exit_code::exit_code(crate::failure::FailureKind::Pending);
+const CLIENT_HINT: &str =
     "`sdtd shell NAME` opens a client; `sdtd connect` brings these to localhost.";
 
 /// Returns the lines at the end of a run: tables of instances and hosts, failures, the result, and
@@ -35,7 +35,7 @@ pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
     );
     blocks.extend(address_blocks(&summary.addresses));
     if !summary.addresses.is_empty() {
-        blocks.push(vec![format!("  {WORK_ON_IT}")]);
+        blocks.push(vec![format!("  {CLIENT_HINT}")]);
     }
     blocks.push(final_lines(summary));
 
@@ -67,7 +67,7 @@ fn failure_lines(hosts: &[HostSummary]) -> Vec<Vec<String>> {
     for (host, problem, others) in groups {
         let mut block = lines::problem_lines(host.host.as_str(), problem);
         if !others.is_empty() {
-            // Before its help, which is for all of them.
+            // Insert the other hosts before the help line, which applies to all hosts.
             let at = block.len() - usize::from(problem.help.is_some());
             let line = format!(
                 "  the same on {}",
@@ -197,7 +197,7 @@ fn final_lines(summary: &RunSummary) -> Vec<String> {
     let headline = remove_control_characters(&summary.headline);
     let (mark, headline) = match summary.exit {
         0 => (StatusMark::Done, headline.green().bold().to_string()),
-        PENDING => (StatusMark::Warning, headline.yellow().bold().to_string()),
+        EXIT_PENDING => (StatusMark::Warning, headline.yellow().bold().to_string()),
         _ => (StatusMark::Failed, headline.red().bold().to_string()),
     };
     let first = format!(
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_ends_with_the_addresses_for_clients_and_the_pages() {
+    fn summary_lists_client_addresses_and_web_pages() {
         let address = |name: &str, address: &str, is_page| ClientAddress {
             service: "db".parse().expect("a service"),
             name: name.to_owned(),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_that_several_hosts_share_is_told_once() {
+    fn same_failure_on_several_hosts_is_reported_once() {
         let hosts = [
             failed(
                 "oak",

@@ -41,20 +41,20 @@ pub(super) fn format_table_within(headers: &[&str], rows: &[Vec<String>], width:
         .iter()
         .map(|header| measure_text_width(header))
         .collect();
-    let mut least_widths: Vec<usize> = headers.iter().map(|text| longest_word(text)).collect();
+    let mut min_widths: Vec<usize> = headers.iter().map(|text| longest_word(text)).collect();
     for row in rows {
-        for ((cell, most), least) in row.iter().zip(&mut widths).zip(&mut least_widths) {
-            *most = measure_text_width(cell).max(*most);
-            *least = longest_word(cell).max(*least);
+        for ((cell, full_width), min_width) in row.iter().zip(&mut widths).zip(&mut min_widths) {
+            *full_width = measure_text_width(cell).max(*full_width);
+            *min_width = longest_word(cell).max(*min_width);
         }
     }
 
-    // The column with the most room to give becomes narrower, so that few cells wrap.
+    // Shrink the column that is furthest above its minimum width, so that few cells wrap.
     let gaps = 2 * headers.len().saturating_sub(1);
     while widths.iter().sum::<usize>() + gaps > width {
-        let columns = widths.iter_mut().zip(&least_widths);
-        match columns.max_by_key(|(now, least)| **now - **least) {
-            Some((now, least)) if *now > *least => *now -= 1,
+        let columns = widths.iter_mut().zip(&min_widths);
+        match columns.max_by_key(|(current, min)| **current - **min) {
+            Some((current, min)) if *current > *min => *current -= 1,
             _ => return format_table(headers, rows),
         }
     }
@@ -77,7 +77,10 @@ pub(super) fn format_table_within(headers: &[&str], rows: &[Vec<String>], width:
     let headers: Vec<String> = std::iter::zip(headers, &widths)
         .map(|(header, width)| wrap_cell(header, *width).join("\n"))
         .collect();
-    format_table(&Vec::from_iter(headers.iter().map(String::as_str)), &lines)
+    format_table(
+        &headers.iter().map(String::as_str).collect::<Vec<_>>(),
+        &lines,
+    )
 }
 
 fn longest_word(text: &str) -> usize {

@@ -9,21 +9,20 @@ use sdtd_model::event::{Event, EventKind};
 use super::style::{faint, format_duration, pad_right, remove_control_characters};
 
 /// The width of the bars.
-const WIDTH: u64 = 40;
+const BAR_WIDTH: u64 = 40;
 
 /// The time that a phase or a wave of a run took.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PhaseTiming {
     /// The phase, or the wave's title.
     pub what: String,
-    /// Whether it is a wave of the phase above it.
+    /// Whether this row is a wave of the preceding phase.
     pub wave: bool,
-    /// When it began.
+    /// The start time, in milliseconds since the run began.
     pub from_ms: u64,
-    /// When it ended; if it was interrupted, the time of the last event.
+    /// The end time; if the run was interrupted, the time of the last event.
     pub to_ms: u64,
-    /// Whether the run would have been shorter without it: true for phases, and for waves on the
-    /// critical path.
+    /// Whether the phase or wave is on the run's critical path; always true for phases.
     pub critical: bool,
     /// The host whose steps took longest, with their duration.
     pub slowest: Option<(String, u64)>,
@@ -71,7 +70,10 @@ pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
     for ((wave, host), ms) in hosts {
         let of_wave = |row: &&mut PhaseTiming| row.wave && row.what == wave;
         if let Some(wave_row) = rows.iter_mut().find(of_wave)
-            && wave_row.slowest.as_ref().is_none_or(|(_, most)| ms > *most)
+            && wave_row
+                .slowest
+                .as_ref()
+                .is_none_or(|(_, longest_ms)| ms > *longest_ms)
         {
             wave_row.slowest = Some((host, ms));
         }
@@ -137,7 +139,7 @@ pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
         .max()
         .unwrap_or(0);
 
-    let column_at = |ms: u64| usize::try_from(ms * WIDTH / end).unwrap_or(0);
+    let column_at = |ms: u64| usize::try_from(ms * BAR_WIDTH / end).unwrap_or(0);
     let mut lines = Vec::new();
     for row in rows {
         let from = column_at(row.from_ms);
@@ -170,7 +172,7 @@ mod tests {
     use sdtd_model::event::{Outcome, SCHEMA};
 
     #[test]
-    fn phases_end_where_the_next_begins_and_waves_stand_below_them() {
+    fn timeline_nests_waves_under_phases_and_marks_critical_path() {
         let phase = |name: &str| EventKind::Phase {
             name: name.to_owned(),
         };

@@ -1,5 +1,4 @@
-//! The full screen of `sdtd top`: draws the view, reads keys, and gives the terminal back as it
-//! was.
+//! The full screen of `sdtd top`: draws the view, reads keys, and restores the terminal on exit.
 
 use std::io::{self, Write};
 use std::time::Duration;

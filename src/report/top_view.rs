@@ -25,8 +25,8 @@ const KEYS: [[&str; 2]; 9] = [
     ["?", "show this help"],
     ["q, :q, Ctrl-C", "quit; no key changes the cluster"],
 ];
-/// The most lines that name sources which do not answer.
-const MISSING_LINES: usize = 3;
+/// The maximum number of lines about unresponsive hosts and brokers.
+const MAX_MISSING_LINES: usize = 3;
 
 /// One of the four lists of `sdtd top`: hosts, instances, topics or groups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -247,7 +247,7 @@ impl TopView {
         snapshot: &ClusterSnapshot,
         height: usize,
     ) -> Vec<String> {
-        let mut lines = format_health_lines(cluster, snapshot, MISSING_LINES);
+        let mut lines = format_health_lines(cluster, snapshot, MAX_MISSING_LINES);
         lines.extend([String::new(), self.format_tab_line(), String::new()]);
 
         let mut table = self.build_filtered_table(snapshot);
@@ -283,12 +283,13 @@ impl TopView {
     fn format_tab_line(&self) -> String {
         let mut line = String::new();
         for (number, tab) in (1..).zip(TopTab::ALL) {
-            line += &match tab == self.tab {
-                true => format!("[{number}:{}] ", tab.name())
+            line += &if tab == self.tab {
+                format!("[{number}:{}] ", tab.name())
                     .cyan()
                     .bold()
-                    .to_string(),
-                false => format!(" {number}:{}  ", tab.name()),
+                    .to_string()
+            } else {
+                format!(" {number}:{}  ", tab.name())
             };
         }
         if let PageContent::Details(name) = &self.page.content {
@@ -337,7 +338,7 @@ impl TopPage {
 }
 
 /// Returns a line that counts healthy hosts, instances and partitions, and one for each of up to
-/// `max_missing` sources that don't answer.
+/// `max_missing` unresponsive sources.
 fn format_health_lines(
     cluster: &str,
     snapshot: &ClusterSnapshot,
@@ -348,13 +349,13 @@ fn format_health_lines(
         .instances
         .iter()
         .filter_map(|instance| instance.process);
-    let answering = snapshot
+    let responding = snapshot
         .hosts
         .iter()
         .filter(|host| host.usage.is_some())
         .count();
 
-    if answering == 0 && snapshot.missing.is_empty() {
+    if responding == 0 && snapshot.missing.is_empty() {
         return vec![format!(
             "{} {}: measuring",
             StatusMark::Waiting.colored(),
@@ -363,7 +364,7 @@ fn format_health_lines(
     }
 
     let counts = [
-        (answering, snapshot.hosts.len(), "hosts up"),
+        (responding, snapshot.hosts.len(), "hosts up"),
         (
             processes
                 .filter(|process| process.state == ProcessState::Running)

@@ -6,9 +6,9 @@
 use console::{Term, measure_text_width, strip_ansi_codes};
 
 /// The narrowest terminal for which lines are wrapped. Below it, indentation leaves no room.
-const LEAST_WIDTH: usize = 40;
+const MIN_WIDTH: usize = 40;
 
-/// The beginnings of lines whose further lines are aligned with the text after them.
+/// Line prefixes that cause a hanging indent: continuation lines align with the text after them.
 const MARKERS: [&str; 13] = [
     "= help: ",
     "help: ",
@@ -28,7 +28,7 @@ const MARKERS: [&str; 13] = [
 /// Returns the number of columns of a terminal; `None` for a pipe, a file, or an unknown size.
 pub(super) fn terminal_width(term: &Term) -> Option<usize> {
     let (_, columns) = term.size_checked()?;
-    Some(usize::from(columns)).filter(|width| *width >= LEAST_WIDTH)
+    Some(usize::from(columns)).filter(|width| *width >= MIN_WIDTH)
 }
 
 /// Wraps each line of a text, which may have colors, at `width` columns; `None` changes nothing.
@@ -74,13 +74,14 @@ fn wrap_line(line: &str, width: usize) -> String {
     out
 }
 
-/// Whether a line is one of a file or a log, as in `12 | key: value`. Marks below point into it.
+/// Whether a line quotes a file or a log, as in `12 | key: value`. Such a line is not wrapped,
+/// since the carets below it point at its columns.
 fn is_quoted_source(line: &str) -> bool {
     let text = line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit());
     text.starts_with('|')
 }
 
-/// Returns the column at which further lines begin: that of a second column, or after a marker.
+/// Returns the indent of continuation lines: the start of a second column, or the end of a marker.
 fn hanging_indent(line: &str, width: usize) -> usize {
     let text = line.trim_start();
     let after_gap = text.split_once("  ").map(|(_, rest)| rest.trim_start());
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn further_lines_stay_in_their_column() {
+    fn continuation_lines_align_with_their_column() {
         assert_eq!(
             wrap_text("Memory   oak: 544 of 870 MiB (db.node 544)", Some(40)),
             "Memory   oak: 544 of 870 MiB\n         (db.node 544)"

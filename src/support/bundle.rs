@@ -8,14 +8,14 @@ use std::path::{Component, Path, PathBuf};
 use serde::Serialize;
 use tracing::debug;
 
-use sdtd_packages::archive_writer;
+use sdtd_packages::{files_below, write_tar_gz};
 
 use crate::report::SecretMask;
 
 /// The files of a support bundle by path, with secrets masked.
 #[derive(Debug)]
 pub struct SupportBundle {
-    /// The folder that it unpacks to.
+    /// The archive's top-level directory.
     folder: String,
     secrets: SecretMask,
     entries: BTreeMap<PathBuf, String>,
@@ -82,21 +82,21 @@ impl SupportBundle {
         &self.entries
     }
 
-    /// Writes the bundle as a `.tar.gz` file, completely or not at all, readable by its owner only.
+    /// Writes the bundle as a `.tar.gz` file atomically, readable by its owner only.
     ///
     /// # Errors
     /// When the file, or the temporary folder in which it is put together, can't be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
-        let aside = tempfile::tempdir()?;
+        let staging = tempfile::tempdir()?;
         for (name, text) in &self.entries {
-            let file = aside.path().join(&self.folder).join(name);
+            let file = staging.path().join(&self.folder).join(name);
             std::fs::create_dir_all(file.parent().unwrap_or(&file))?;
             std::fs::write(file, text)?;
         }
 
         let parent = path.parent().filter(|p| !p.as_os_str().is_empty());
         let file = tempfile::NamedTempFile::new_in(parent.unwrap_or(Path::new(".")))?;
-        archive_writer::write_tar_gz(&archive_writer::files_below(aside.path())?, file.as_file())?;
+        write_tar_gz(&files_below(staging.path())?, file.as_file())?;
         file.as_file().sync_all()?;
         file.persist(path)?;
         Ok(())

@@ -35,7 +35,7 @@ pub(super) fn describe_machine(catalog: &Catalog) -> String {
     text
 }
 
-/// Returns the error instead if the program can't be started.
+/// Returns the first line of a program's output, or the error text if it can't be started.
 fn first_output_line(program: &str, arguments: &[&str]) -> String {
     let ran = Command::new(program)
         .args(arguments)
@@ -61,15 +61,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_told_as_dates() {
-        for (seconds, told) in [
+    fn timestamps_are_formatted_in_utc() {
+        for (seconds, expected) in [
             (0, "19700101-000000"),
             (951_782_400, "20000229-000000"),
             (1_709_251_199, "20240229-235959"),
             (1_795_272_029, "20261121-144029"),
             (4_107_542_400, "21000301-000000"),
         ] {
-            assert_eq!(format_timestamp(seconds), told);
+            assert_eq!(format_timestamp(seconds), expected);
         }
     }
 }

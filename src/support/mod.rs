@@ -22,11 +22,10 @@ use sdtd_inventory::{InventoryVariables, redact_inventory};
 use sdtd_model::digest::to_hex;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_model::secret;
-use sdtd_plan::check::{CheckVerdict, HostCheck};
-use sdtd_plan::desired::DesiredFile;
-use sdtd_plan::hosts::preflight_fixes::PreflightFix;
-use sdtd_plan::planner;
-use sdtd_plan::view::plan_text::{PlanDetail, mask_plan, plan_text};
+use sdtd_plan::{
+    CheckVerdict, DesiredFile, HostCheck, PlanDetail, PreflightFix, host_checks, mask_plan,
+    plan_text, rendered_files,
+};
 use sdtd_plan_model::ClusterView;
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_reachable;
@@ -36,17 +35,17 @@ use sdtd_run::{Observed, Session};
 use crate::report;
 use crate::report::SecretMask;
 
-/// The longest that a plan is waited for: its drivers may ask a cluster that does not answer.
-const PLAN_WITHIN: Duration = Duration::from_secs(60);
+/// The timeout for planning, during which drivers may query an unresponsive cluster.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of recent runs whose logs are included.
-const RUNS: usize = 5;
+const MAX_RUN_LOGS: usize = 5;
 
 /// What a support bundle needs besides the session.
 #[derive(Clone, Copy)]
 pub struct SupportInput<'a> {
     /// The inventory's text.
     pub inventory: &'a str,
-    /// The environment that it was read with.
+    /// The environment variables that the inventory was read with.
     pub variables: &'a InventoryVariables,
     /// The folder with the logs of the cluster's runs.
     pub state: &'a Path,
@@ -79,7 +78,7 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
         .map(|(host, error)| host_problem(host, error).cause)
         .collect();
     let input = session.plan_input(&observed);
-    let rendered = planner::rendered_files(input).unwrap_or_else(|error| {
+    let rendered = rendered_files(input).unwrap_or_else(|error| {
         missed.push(format!("the services' files: {error}"));
         RenderedFiles::new()
     });
@@ -104,7 +103,7 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
         "sdtd.txt",
         &machine::describe_machine(&session.config.catalog),
     );
-    match planner::host_checks(input) {
+    match host_checks(input) {
         Ok(checks) => add_checks(&mut bundle, &checks),
         Err(error) => missed.push(format!("the checks: {error}")),
     }
@@ -168,7 +167,7 @@ fn add_checks(bundle: &mut SupportBundle, checks: &[HostCheck]) {
 }
 
 fn add_hosts(bundle: &mut SupportBundle, view: &ClusterView, facts: &Facts) {
-    // What only `check` looks into says more of the user's network than of the cluster.
+    // Omit the files that only `check` reads: they describe the user's network, not the cluster.
     let checked = PreflightFix::block_locations().map(|(path, _)| path);
     for (host, facts) in facts {
         bundle.add_json(&format!("hosts/{host}/facts.json"), &anonymize_facts(facts));
@@ -238,7 +237,7 @@ async fn add_plan(bundle: &mut SupportBundle, session: &Session, missed: &mut Ve
     let quiet = session.without_events();
     let request = Request::default();
     let planned = prepare_plan(&quiet, &request, PackagePolicy::OnlyName);
-    match tokio::time::timeout(PLAN_WITHIN, planned).await {
+    match tokio::time::timeout(PLAN_TIMEOUT, planned).await {
         Ok(Ok(planned)) => {
             bundle.add_text("plan.txt", &plan_text(&planned.plan, PlanDetail::Full));
             bundle.add_json("plan.json", &mask_plan(&planned.plan));
@@ -249,7 +248,7 @@ async fn add_plan(bundle: &mut SupportBundle, session: &Session, missed: &mut Ve
         }
         Err(_) => missed.push(format!(
             "the plan: not ready after {} s",
-            PLAN_WITHIN.as_secs()
+            PLAN_TIMEOUT.as_secs()
         )),
     }
 }
@@ -258,7 +257,7 @@ fn add_runs(bundle: &mut SupportBundle, state: &Path, missed: &mut Vec<String>) 
     let logs = report::list_logs(state)
         .inspect_err(|error| debug!(%error, "could not list the logs of runs"))
         .unwrap_or_default();
-    for log in &logs[logs.len().saturating_sub(RUNS)..] {
+    for log in &logs[logs.len().saturating_sub(MAX_RUN_LOGS)..] {
         let name = log.file_name().unwrap_or_default().to_string_lossy();
         match std::fs::read(log) {
             Ok(bytes) => {
@@ -309,8 +308,8 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
 
     if !missed.is_empty() {
         text.push_str("\nMissing:\n");
-        for one in missed {
-            let _ = writeln!(text, "  {one}");
+        for item in missed {
+            let _ = writeln!(text, "  {item}");
         }
     }
     text

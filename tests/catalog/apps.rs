@@ -14,10 +14,7 @@ use sdtd_catalog::Catalog;
 use sdtd_inventory::{
     Cluster, ExtraFile, FileSource, InventoryVariables, ReadContext, check_inventory,
 };
-use sdtd_plan::PlanInput;
-use sdtd_plan::packages::missing_packages;
-use sdtd_plan::planning_context::planned_placement;
-use sdtd_plan::view::plan_text::{PlanDetail, changes_text};
+use sdtd_plan::{PlanDetail, PlanInput, changes_text, missing_packages, planned_placement};
 use sdtd_plan_model::{ResourceChange, RoleRef};
 
 use crate::support::plans::{bare, catalog, cluster};
@@ -210,7 +207,7 @@ fn findings_of(text: &str) -> String {
 }
 
 #[test]
-fn exclusions_choose_the_files_and_the_plan_names_the_others() {
+fn excluded_files_are_left_out_and_listed_in_the_plan() {
     let app = AppFolder::new();
     for name in [
         ".env",
@@ -233,7 +230,10 @@ fn exclusions_choose_the_files_and_the_plan_names_the_others() {
     let (cluster, catalog) = app.read_cluster(r#"exclude: [./tests, "*.log", "!.next"]"#);
     let files = &cluster.services["api"].process.files;
     assert_eq!(
-        Vec::from_iter(files.keys().map(|name| &name["code/".len()..])),
+        files
+            .keys()
+            .map(|name| &name["code/".len()..])
+            .collect::<Vec<_>>(),
         [
             ".next/page.js",
             "lib/tests/b.py",
@@ -264,7 +264,7 @@ fn exclusions_choose_the_files_and_the_plan_names_the_others() {
 }
 
 #[test]
-fn a_folder_that_can_not_be_sent_is_refused_with_the_true_cause() {
+fn a_folder_that_cannot_be_uploaded_is_rejected_with_the_cause() {
     type Spoil = fn(&Path);
     let cases: [(Spoil, &str); 4] = [
         (
@@ -376,7 +376,7 @@ fn routes_share_a_port_and_a_path_only_with_different_host_names() {
 }
 
 #[test]
-fn a_certificate_needs_its_own_key() {
+fn a_certificate_needs_the_matching_key() {
     sdtd_testkit::require_programs(&["openssl"]);
     let app = AppFolder::new();
     for name in ["one", "two"] {
@@ -427,7 +427,7 @@ fn a_job_with_a_connector_that_is_not_installed_needs_jars() {
     assert!(cluster.jobs["copy"].definition.jar_package.is_some());
 }
 
-/// The worker's template only names a folder of plugins if this list has any.
+/// The worker's template only sets a plugin folder if the app's list of plugins is not empty.
 #[test]
 fn a_plugin_that_is_only_a_lock_file_is_listed_for_templates() {
     let app = AppFolder::new();

@@ -9,7 +9,7 @@ use sdtd_catalog::release_line::names_version;
 use sdtd_catalog::{Catalog, Probe, RoleSpec, ServiceDescriptor, ServiceFolder, TemplateRenderer};
 use sdtd_inventory::Cluster;
 use sdtd_packages::PackageSource;
-use sdtd_plan::packages;
+use sdtd_plan::package_request;
 use sdtd_plan_model::{Plan, Step};
 
 use crate::support::golden::{list_files, project_path};
@@ -237,7 +237,7 @@ fn assert_archives_are_checked(source: &PackageSource) {
     }
 }
 
-/// A line with a mistake would pin nothing, and nobody would notice.
+/// A malformed line in `checksums.txt` would silently pin nothing.
 #[test]
 fn every_pinned_checksum_is_well_formed_and_named_by_the_descriptor() {
     for_each_service(|name, folder| {
@@ -249,9 +249,12 @@ fn every_pinned_checksum_is_well_formed_and_named_by_the_descriptor() {
         assert_eq!(package.checksums.as_deref(), Some(path), "{name}");
 
         for line in text.lines().filter(|line| !line.starts_with('#')) {
-            let (sum, file) = line.split_once("  ").expect(line);
-            let is_hex = sum.bytes().all(|digit| digit.is_ascii_hexdigit());
-            assert!(is_hex && [64, 128].contains(&sum.len()), "{name}: {line}");
+            let (checksum, file) = line.split_once("  ").expect(line);
+            let is_hex = checksum.bytes().all(|digit| digit.is_ascii_hexdigit());
+            assert!(
+                is_hex && [64, 128].contains(&checksum.len()),
+                "{name}: {line}"
+            );
             assert_eq!(text.matches(file).count(), 1, "{name}: {line}");
         }
     });
@@ -270,11 +273,8 @@ fn assert_every_version_plans(cluster: &mut Cluster, catalog: &Catalog) {
                 .service_folder(&name)
                 .is_some_and(|f| f.descriptor.package.is_some())
             {
-                let request = packages::package_request(
-                    catalog,
-                    wanted,
-                    sdtd_model::id::CpuArchitecture::Aarch64,
-                );
+                let request =
+                    package_request(catalog, wanted, sdtd_model::id::CpuArchitecture::Aarch64);
                 let request = request.unwrap_or_else(|e| panic!("{name} {version}: {e}"));
                 request.sources.iter().for_each(assert_archives_are_checked);
             }
@@ -315,8 +315,7 @@ fn an_unlisted_patch_comes_from_upstream_and_gets_a_warning() {
     let cluster = cluster(inventory, &catalog);
 
     let arch = sdtd_model::id::CpuArchitecture::Aarch64;
-    let request =
-        packages::package_request(&catalog, &cluster.services["zookeeper"], arch).unwrap();
+    let request = package_request(&catalog, &cluster.services["zookeeper"], arch).unwrap();
 
     let [PackageSource::Archive { url, sums, .. }] = &request.sources[..] else {
         panic!("{:?}", request.sources);

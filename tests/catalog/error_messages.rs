@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use sdtd::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::{Catalog, CatalogError, RenderError};
-use sdtd_model::error::FailureKind;
 use sdtd_plan::PlanError;
-use sdtd_run::prepare::plan_failure;
 
 use crate::support::plans::{bare_plan, cluster};
 
@@ -87,7 +86,7 @@ fn an_error_in_a_template_names_its_line() {
 #[test]
 fn a_template_error_is_a_usage_error() {
     let error = render_error("{{ nope }}");
-    let failure = plan_failure(PlanError::Render(error));
+    let failure = CommandFailure::from(PlanError::Render(error));
     assert_eq!(failure.kind, FailureKind::Usage);
     assert!(
         failure.to_string().contains("`nope` is not defined"),
@@ -121,7 +120,7 @@ fn an_error_in_a_descriptor_names_its_line_and_column() {
 }
 
 #[test]
-fn a_missing_template_is_named() {
+fn a_missing_template_is_reported() {
     let (_dir, path) = write_service(&[("service.yaml", SERVICE)]);
     let catalog = Catalog::load(&[path]).unwrap();
     let cluster = cluster(

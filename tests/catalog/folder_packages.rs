@@ -7,7 +7,7 @@ use std::path::Path;
 use sdtd_catalog::Catalog;
 use sdtd_model::id::CpuArchitecture;
 use sdtd_packages::PackageCache;
-use sdtd_plan::packages;
+use sdtd_plan::package_request;
 
 use crate::support::plans::cluster;
 
@@ -23,7 +23,7 @@ async fn build_package(services: &Path, cache: &Path) -> (String, Files) {
     let catalog = Catalog::load(&[services.to_owned()]).unwrap();
     let cluster = cluster(INVENTORY, &catalog);
     let service = &cluster.services["thing"];
-    let request = packages::package_request(&catalog, service, CpuArchitecture::X86_64).unwrap();
+    let request = package_request(&catalog, service, CpuArchitecture::X86_64).unwrap();
 
     let package_cache = PackageCache::new(cache).offline();
     let package = package_cache.resolve(&request, &|_| {}).await.unwrap();

@@ -51,7 +51,7 @@ fn heaps_shrink_so_that_the_full_stack_fits() {
         has_smaller_heaps,
         "no heap was reduced, so nothing was tested"
     );
-    assert!(sdtd_plan::view::plan_text::memory_text(&plan).contains("heaps reduced to fit: "));
+    assert!(sdtd_plan::memory_text(&plan).contains("heaps reduced to fit: "));
 }
 
 #[test]

@@ -83,10 +83,10 @@ fn jobs_that_only_fit_one_after_the_other_get_a_warning() {
 }
 
 #[test]
-fn all_jobs_that_do_not_fit_are_named_with_the_other_problems() {
+fn all_jobs_that_do_not_fit_are_reported_with_the_other_problems() {
     let engine = "flink: { jobmanagers: [a], taskmanagers: [b], heap: 3G }";
     let problems = plan_jobs(engine, &["parallelism: 3", "parallelism: 4"]).unwrap_err();
-    let codes = Vec::from_iter(problems.iter().filter_map(|problem| problem.code));
+    let codes: Vec<_> = problems.iter().filter_map(|problem| problem.code).collect();
     let job = ErrorCode::JobDoesNotFit;
     assert_eq!(codes, [ErrorCode::MemoryTooSmall, job, job]);
 }

@@ -1,4 +1,5 @@
-//! The programs that run on hosts are plain sources, and their build has the versions that hosts run.
+//! The programs that run on hosts are plain sources, and are compiled against the library versions
+//! that the hosts run.
 
 use std::fs::read_to_string;
 use std::path::PathBuf;
@@ -14,7 +15,7 @@ fn list_templates(is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
     paths
 }
 
-/// Otherwise a host would run something other than what was compiled and tested.
+/// Otherwise a host would run different code from the code that was compiled and tested.
 #[test]
 fn no_program_has_template_syntax() {
     let syntax = Regex::new(r"\{[{%#]").unwrap();

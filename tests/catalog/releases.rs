@@ -1,12 +1,14 @@
-//! What follows from the hosts' release of Linux: the versions of services, and a second Java.
+//! How the hosts' Linux release determines the versions of services and the need for a second Java.
 
 use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::Facts;
 use sdtd_inventory::Cluster;
-use sdtd_plan::host_releases::{choose_versions, release_change_warnings};
-use sdtd_plan::{PlanInput, check, plan_of_facts};
+use sdtd_plan::{
+    PlanInput, apt_package_check, choose_versions, missing_apt_packages, plan_of_facts,
+    release_change_warnings,
+};
 use sdtd_plan_model::{Plan, Step};
 
 use crate::support::plans::{bare, catalog, cluster};
@@ -148,14 +150,14 @@ fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
 }
 
 #[test]
-fn a_host_whose_release_lacks_the_version_is_told_where_the_service_can_run() {
+fn a_version_missing_from_a_release_is_reported_with_where_it_can_run() {
     let hosts = Hosts::new(["trixie", "bookworm", "trixie"], DATABASE);
     let input = PlanInput::of_facts(&hosts.cluster, &hosts.catalog, &hosts.facts);
-    let missing = check::missing_apt_packages(input, input.packages);
+    let missing = missing_apt_packages(input, input.packages);
     let (host, packages) = missing.first_key_value().unwrap();
 
-    let answer = Err("Unable to locate package postgresql-15".to_owned());
-    let help = check::apt_package_check(input, host, packages, answer).help;
+    let apt_result = Err("Unable to locate package postgresql-15".to_owned());
+    let help = apt_package_check(input, host, packages, apt_result).help;
     let advice =
         "trixie has postgresql 17, not 15, and all hosts of a service need the same version";
     assert!(help.as_ref().unwrap().starts_with(advice), "{help:?}");

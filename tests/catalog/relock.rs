@@ -49,7 +49,7 @@ fn read(cli: &Cli, name: &str) -> String {
 }
 
 #[test]
-fn a_new_version_gets_its_lock_file_and_the_entry_of_its_line() {
+fn a_new_version_gets_a_lock_file_and_the_entry_of_its_release_line() {
     let cli = prepare_catalog();
 
     for version in ["1.2.10", "1.2.10", "1.2.3", "1.0.1", "1.3.0"] {

@@ -275,9 +275,9 @@ fn a_host_gets_exactly_the_distribution_packages_that_it_lacks() {
         "cluster: c\nhosts: { a: a.local }\nservices: { zookeeper: {}, postgresql: {} }\n",
         &catalog,
     );
-    let mut facts = sdtd_plan::planner::assumed_facts(&cluster);
+    let mut facts = sdtd_plan::assumed_facts(&cluster);
     for host in facts.values_mut() {
-        // The package of the client has this folder too.
+        // PostgreSQL's client package installs this folder too.
         host.links
             .insert("/usr/lib/postgresql/17".to_owned(), "/srv/17".to_owned());
         host.markers

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use sdtd_facts::FactsRequest;
-use sdtd_host::step_script::{HostStatePaths, steps_script};
+use sdtd_host::{HostStatePaths, steps_script};
 use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 use crate::support::golden::{list_files, project_path};
@@ -180,13 +180,10 @@ fn engine_scripts() -> BTreeMap<String, String> {
 
     scripts.insert(
         "apt-ask.sh".to_owned(),
-        sdtd_packages::apt::DESCRIBE_HOST_SCRIPT.to_owned(),
+        sdtd_packages::DESCRIBE_HOST_SCRIPT.to_owned(),
     );
     // The only script that runs on the operator's machine.
-    scripts.insert(
-        "apt.sh".to_owned(),
-        sdtd_packages::apt::FETCH_SCRIPT.to_owned(),
-    );
+    scripts.insert("apt.sh".to_owned(), sdtd_packages::FETCH_SCRIPT.to_owned());
     scripts
 }
 

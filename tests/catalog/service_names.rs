@@ -9,11 +9,11 @@ use crate::support::service_cases::service_folders;
 /// The only line outside Kafka's crate that may name a service: it registers the driver.
 const EXCEPTIONS: [(&str, &str); 1] = [(
     "src/cli/context/resources.rs",
-    r#"DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))"#,
+    r#"DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::KafkaDriver))"#,
 )];
 
-/// These print sdtd's own metrics as a dashboard for any Grafana. They know its file format, but
-/// not the service.
+/// The modules that export a dashboard of sdtd's own metrics for any Grafana. They depend on
+/// Grafana's file format, but not on the catalog's Grafana service.
 const GRAFANA_EXPORT: [&str; 2] = [
     "crates/monitor/src/prometheus",
     "src/cli/commands/look/dashboard.rs",

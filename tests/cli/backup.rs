@@ -189,7 +189,7 @@ fn start_hanging_restore(cluster: &LedgerCluster) -> RunningCommand {
 }
 
 #[test]
-fn a_killed_restore_is_named_by_status_and_the_earlier_data_come_back() {
+fn status_reports_a_killed_restore_and_the_earlier_data_can_be_recovered() {
     let cluster = LedgerCluster::deploy();
     start_hanging_restore(&cluster).kill();
     fs::remove_file(cluster.data_file("b", "slow")).unwrap();
@@ -238,7 +238,7 @@ fn sigterm_and_sighup_let_a_restore_finish_its_store_and_release_the_lock() {
 }
 
 #[test]
-fn a_rehearsal_touches_no_data_and_a_backup_that_fails_it_pushes_out_no_other() {
+fn verify_changes_no_data_and_a_failed_verify_rotates_out_no_backup() {
     let cluster = LedgerCluster::deploy();
     cluster.write_file("a", "lines", "one\n");
     let rehearsed = cluster.run("backup --to saved --verify").assert_success();
@@ -270,7 +270,7 @@ fn a_rehearsal_touches_no_data_and_a_backup_that_fails_it_pushes_out_no_other() 
 }
 
 #[test]
-fn a_backup_is_not_written_where_a_disk_should_be_mounted() {
+fn a_backup_to_an_unmounted_mount_point_is_refused() {
     let cluster = LedgerCluster::deploy();
     let usb = cluster.0.path("mnt/usb");
     let command = format!("backup --to a:{}/backups", path_str(&usb));
@@ -289,7 +289,7 @@ fn a_backup_is_not_written_where_a_disk_should_be_mounted() {
 }
 
 #[test]
-fn a_command_that_ends_with_the_exit_code_of_timeout_has_not_timed_out() {
+fn exit_code_124_is_not_mistaken_for_a_timeout() {
     let cluster = LedgerCluster::deploy();
     let templates = project_path("tests/fixtures/backup");
     let output = cluster.0.run(&[
@@ -354,7 +354,7 @@ fn watch_backs_up_when_it_is_due_and_alerts_until_a_backup_succeeds() {
     waiting.assert_contains(&["The last backup has failed"]);
     assert!(cluster.list_saved().is_empty());
 
-    // The exit code says nothing from here on: the disk of this machine may raise an alert too.
+    // The exit code is not checked from here on: this machine's disk may raise an alert too.
     let soon = cluster.run(&format!("{watch} --backup-every 1s"));
     soon.assert_contains(&["backed up", "over: The last backup has failed"]);
     let later = cluster.run(watch).stdout;

@@ -1,4 +1,4 @@
-//! The signs of a sick board, faked by the kernel's files below the folder of a local host.
+//! Hardware faults of a board, faked by sysfs and procfs files below the root of a local host.
 
 use crate::support::cli::{Cli, CommandOutput};
 
@@ -11,7 +11,7 @@ roles:
 "#;
 
 /// The kernel's files on a board with every fault.
-const SICK_BOARD: [(&str, &str); 7] = [
+const FAULTY_BOARD_FILES: [(&str, &str); 7] = [
     ("sys/class/hwmon/hwmon1/name", "rpi_volt\n"),
     ("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n"),
     ("sys/devices/platform/soc/soc:firmware/get_throttled", "4\n"),
@@ -24,7 +24,7 @@ const SICK_BOARD: [(&str, &str); 7] = [
     ("run/systemd/timesync/clock", ""),
 ];
 
-const SENTENCES: [&str; 6] = [
+const FAULT_MESSAGES: [&str; 6] = [
     "The root file system of a is read-only",
     "The disk of a has errors: 7",
     "a has had too little power",
@@ -64,12 +64,12 @@ impl Drop for Cluster {
 }
 
 #[test]
-fn check_status_and_alerts_name_each_sign() {
+fn check_status_and_watch_report_each_hardware_fault() {
     let cluster = Cluster::deploy();
     cluster
         .0
         .write("board/sys/class/thermal/thermal_zone0/temp", "48000\n");
-    // A service with `ProtectSystem=` sees this.
+    // A read-only mount of a writable file system, as seen under `ProtectSystem=`, is no fault.
     let protected = "24 1 179:2 / / ro,noatime shared:1 - ext4 /dev/root rw\n";
     cluster.0.write("board/proc/self/mountinfo", protected);
     let status = cluster.run(&["status"]).assert_success().stdout;
@@ -78,25 +78,25 @@ fn check_status_and_alerts_name_each_sign() {
         "{status}"
     );
 
-    for (path, text) in SICK_BOARD {
+    for (path, text) in FAULTY_BOARD_FILES {
         cluster.0.write(&format!("board/{path}"), text);
     }
 
     cluster
         .run(&["status"])
         .assert_success()
-        .assert_contains(&SENTENCES);
+        .assert_contains(&FAULT_MESSAGES);
     cluster
         .run(&["check"])
         .assert_success()
-        .assert_contains(&SENTENCES);
+        .assert_contains(&FAULT_MESSAGES);
 
-    // Alerts about heat and throttling would be waited for, since they must last a minute.
-    for (path, _) in &SICK_BOARD[2..4] {
+    // Clear heat and throttling: their alerts fire only after a minute, which `watch` would await.
+    for (path, _) in &FAULTY_BOARD_FILES[2..4] {
         cluster.0.write(&format!("board/{path}"), "0\n");
     }
     let watched = cluster.run(&["watch", "--once"]).assert_code(4);
-    watched.assert_contains(&SENTENCES[..3]);
+    watched.assert_contains(&FAULT_MESSAGES[..3]);
 }
 
 #[test]

@@ -25,7 +25,8 @@ roles:
 pub const INVENTORY: &str = "cluster: lit\nhosts: { n1: { connection: local, memory: 1G } }\n\
                          services: { candle: { on: [n1] } }\n";
 
-/// An operator's machine with the inventory and the service, but no package cache, Maven, Go or pip.
+/// An operator's machine with the inventory and the service, but no package cache, Maven, Go or
+/// pip.
 pub struct Machine(tempfile::TempDir);
 
 impl Machine {

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use sdtd_host::step_script::{HostStatePaths, steps_script};
+use sdtd_host::{HostStatePaths, steps_script};
 use sdtd_plan_model::Step;
 
 use crate::support::cli::run_with_timeout;
@@ -35,7 +35,7 @@ fn a_kernel_setting_is_compared_before_it_is_written() {
 #[test]
 fn check_apply_starts_no_run_if_there_is_nothing_to_fix() {
     let home = tempfile::tempdir().unwrap();
-    // The usual address may have the ports of a person's quick start.
+    // On the default address, a user's quick start cluster may occupy the ports.
     let inventory = "cluster: c\nhosts: { n1: { connection: local, address: 127.0.99.1, memory: 1G } }\n\
                      services: { zookeeper: { servers: 1 } }\n";
     std::fs::write(home.path().join("inventory.yaml"), inventory).unwrap();

@@ -8,7 +8,7 @@ use crate::support::cli::Cli;
 use crate::support::golden::assert_keeps_promises;
 
 #[test]
-fn nothing_that_version_1_0_promises_is_gone() {
+fn the_interface_of_version_1_0_still_exists() {
     let cli = Cli::new();
     let print = |arguments: &[&str]| cli.run(arguments).assert_success().stdout;
     let mut present = list_options(&print(&["completions", "bash"]));
@@ -30,7 +30,7 @@ fn nothing_that_version_1_0_promises_is_gone() {
 /// Lists each command and its own long options, from the completions for bash.
 fn list_options(script: &str) -> BTreeSet<String> {
     const HIDDEN: [&str; 5] = ["bench__worker", "help", "manual", "reference", "serve__"];
-    let lines = Vec::from_iter(script.lines().map(str::trim));
+    let lines: Vec<_> = script.lines().map(str::trim).collect();
     let mut options = BTreeSet::new();
     for pair in lines.windows(2) {
         let (Some(command), Some(words)) =

@@ -59,7 +59,7 @@ fn a_lock_whose_owner_is_unreadable_is_removed() {
 }
 
 #[test]
-fn a_lock_taken_while_unlock_asks_is_kept() {
+fn a_lock_taken_during_the_unlock_prompt_is_kept() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     std::fs::write(home.join("inventory.yaml"), INVENTORY).unwrap();

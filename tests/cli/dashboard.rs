@@ -10,7 +10,7 @@ use sdtd::dashboard::list_routes;
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::{DashboardProcess, PASSWORD_HEADER};
 
-/// The routes that need no login, because they reveal nothing about the cluster.
+/// The routes that need no authentication, because they reveal nothing about the cluster.
 pub const PUBLIC_ROUTES: [&str; 5] = [
     "/dashboard.js",
     "/dashboard.css",
@@ -105,11 +105,12 @@ fn every_route_rejects_unauthorized_requests_and_get_changes_nothing() {
             &[PASSWORD_HEADER, &origin, script],
             form,
         );
-        // These two ask the brokers, which are down.
+        // These two routes query the brokers, which are down.
         let is_unavailable = ["/chart-form", "/topic-settings"].contains(&path);
-        let is_error = match is_unavailable {
-            true => response.status != 503,
-            false => response.status >= 500 || response.text().contains("template error"),
+        let is_error = if is_unavailable {
+            response.status != 503
+        } else {
+            response.status >= 500 || response.text().contains("template error")
         };
         assert!(!is_error, "{path}: {}", response.text());
     }
@@ -144,7 +145,7 @@ fn a_chart_appears_when_the_inventory_is_saved() {
 }
 
 #[test]
-fn a_token_works_once() {
+fn a_login_token_is_single_use() {
     let cli = cli_with_cluster();
     let dashboard = start_dashboard(&cli, "127.0.0.1", &[]);
     let token = dashboard.link.split('#').nth(1).unwrap();
@@ -341,7 +342,7 @@ fn connections_with_unfinished_headers_are_closed_and_lock_nobody_out() {
 }
 
 #[test]
-fn guessed_passwords_are_slowed_down() {
+fn password_guesses_are_rate_limited() {
     let cli = cli_with_cluster();
     let dashboard = start_dashboard(&cli, "127.0.0.1", &[]);
 
@@ -351,7 +352,7 @@ fn guessed_passwords_are_slowed_down() {
             .request("GET /", &["Authorization: Basic YTpi", &disguise], "")
             .status
     });
-    let statuses = Vec::from_iter(guesses);
+    let statuses: Vec<_> = guesses.collect();
     assert_eq!(statuses[..10], [401; 10]);
     assert!(statuses.iter().filter(|status| **status == 429).count() > 30);
     dashboard.wait_for_text("/", "is down");

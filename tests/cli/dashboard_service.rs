@@ -27,7 +27,7 @@ fn format_inventory(settings: &str) -> String {
         .map(|n| format!("  n{n}: {{ connection: local, address: 127.99.1.{n}, memory: 1G }}\n"));
     format!(
         "cluster: hosted\nhosts:\n{}services:\n  dashboard: {{ password: {PASSWORD}, {settings} }}\n",
-        String::from_iter(hosts)
+        hosts.collect::<String>()
     )
 }
 
@@ -90,7 +90,7 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     webhook.is_broken.store(false, Ordering::Relaxed);
     webhook.assert_messages("dashboard.server@n3", &["firing InstanceDown"]);
 
-    // Both remember that alert through a restart, and the second one takes over.
+    // Both dashboards persist the sent alert across a restart, and n2 takes over the sending.
     for host in ["n1", "n2"] {
         let script = format!("find local/hosted/{host} -name sent-alerts.json -exec cat {{}} +");
         wait_for("the alert is saved", 120, || {
@@ -109,7 +109,7 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     }
 }
 
-/// Checks every route: without a login there is no access, the peer token opens only the peer
+/// Checks every route: an unauthenticated request is refused, the peer token opens only the peer
 /// report, and the password gives read-only access.
 fn assert_read_only_access(dashboard: &HostedDashboard, peer_token: &str) {
     let request = |line: &str, headers: &[&str]| send_request(&dashboard.0, line, headers, "");

@@ -1,4 +1,4 @@
-//! The debug log: it tells why a deploy failed, and has none of the planted secrets.
+//! The debug log: it shows why a deploy failed, and has none of the planted secrets.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,7 +13,7 @@ use super::service::cli_with_store;
 use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 use crate::support::debug_log::{assert_has_entry, last_debug_log};
 
-/// The end of the password differs in each format that it is escaped for.
+/// An inventory whose password ends in characters that each file format escapes differently.
 const INVENTORY: &str = r#"cluster: c
 hosts:
   n1: { connection: local, address: 127.0.9.11 }
@@ -25,10 +25,11 @@ services:
 
 const SUDO_PASSWORD: &str = "planted-for-sudo";
 
-/// A line of a file for the hosts. No mask knows it, so it is only safe if payloads are not logged.
+/// A line of a file that is sent to the hosts. It is not masked, so it stays out of the log only if
+/// payloads are never logged.
 const PAYLOAD: &str = "# a line in a file";
 
-/// Fails on one host, and prints the service's secrets there.
+/// A hook that fails on one host, and prints the service's secrets there.
 const HOOK: &str = r#"#!/bin/sh
 [ "$SDTD_HOST" = n2 ] || exit 0
 echo "the disk /dev/sdb is missing" >&2
@@ -69,7 +70,7 @@ impl Drop for FailingCluster {
     }
 }
 
-/// Fails if a text has a secret as it is, in hexadecimal, or anywhere inside a text in Base64.
+/// Fails if a text contains a secret verbatim, in hexadecimal, or at any offset of Base64 data.
 #[track_caller]
 fn assert_no_secret(text: &str, secret: &str) {
     let bytes = secret.as_bytes();
@@ -86,7 +87,7 @@ fn assert_no_secret(text: &str, secret: &str) {
 }
 
 #[test]
-fn the_log_alone_tells_which_hook_failed_on_which_host_and_why() {
+fn the_log_has_the_failed_hook_its_host_and_its_stderr() {
     let cluster = FailingCluster::new();
 
     let output = cluster.run("", "deploy").assert_code(1);
@@ -101,10 +102,11 @@ fn the_log_alone_tells_which_hook_failed_on_which_host_and_why() {
     assert_has_entry(&log, &["did not succeed", "host=n2", "prepare (once)"]);
     assert_has_entry(&log, &["the script failed", "host=n2", reason]);
     assert_has_entry(&log, &["the script ended", "host=n3", "exit=0", "took="]);
+    assert_has_entry(&log, &["wave{title=", "host{name=n2}", "did not succeed"]);
     assert_has_entry(&log, &["not all steps were done"]);
     assert_eq!(log.matches("a step did not succeed").count(), 1, "{log}");
 
-    // The file is no run of its own.
+    // The debug log must not be listed as a run of its own.
     let history = cluster.run("", "history --json").assert_success();
     let history: Json = serde_json::from_str(&history.stdout).unwrap();
     assert_eq!(history["runs"].as_array().unwrap().len(), 1);
@@ -144,7 +146,7 @@ fn no_secret_is_in_the_log_on_the_screen_or_in_the_support_bundle() {
 }
 
 #[test]
-fn a_filter_selects_what_is_shown_and_a_wrong_one_is_explained() {
+fn sdtd_log_filters_the_output_and_an_invalid_filter_is_reported() {
     let cluster = FailingCluster::new();
 
     let output = cluster.run("sdtd_host=debug", "plan").assert_success();

@@ -89,7 +89,8 @@ fn shell_lines(text: &str) -> Vec<String> {
     lines
 }
 
-/// The words of a command line before its first argument: `topics create` of `sdtd topics create x`.
+/// Returns the subcommand of a command line, without its arguments: `topics create` for
+/// `sdtd topics create x`.
 fn command_words(line: &str) -> Vec<&str> {
     let line = line.split(" #").next().unwrap_or(line);
     let words = line.split_whitespace().skip(1);
@@ -204,7 +205,7 @@ fn no_link_in_the_documents_is_broken() {
                 path.set_file_name(file);
             }
 
-            let has_anchor = |text: String| list_anchors(&text).iter().any(|one| one == anchor);
+            let has_anchor = |text: String| list_anchors(&text).iter().any(|found| found == anchor);
             let is_found = match anchor {
                 "" => path.exists(),
                 _ => std::fs::read_to_string(&path).is_ok_and(has_anchor),
@@ -217,12 +218,13 @@ fn no_link_in_the_documents_is_broken() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
-/// Tests run the commands of the English pages.
+/// Only the English pages' commands are run by tests, so the French pages must have the same ones.
 #[test]
 fn the_french_pages_have_the_commands_and_outputs_of_the_english_ones() {
     let read_blocks = |path| {
         let all = blocks(&read(path)).into_iter();
-        Vec::from_iter(all.map(|block| (block.commands, block.shown)))
+        all.map(|block| (block.commands, block.shown))
+            .collect::<Vec<_>>()
     };
     for (french, english) in [
         ("docs/fr/installation.md", "docs/getting-started/install.md"),
@@ -254,7 +256,7 @@ fn each_service_has_a_page_in_the_same_form_whose_inventory_plans() {
         let page = read(&format!("docs/services/{name}.md"));
         let form = ["Deploy", "Use it", "Settings", "If a host dies", "Limits"];
         let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
-        assert_eq!(Vec::from_iter(headings), form, "{name}");
+        assert_eq!(headings.collect::<Vec<_>>(), form, "{name}");
 
         let block = page.split("```yaml").nth(1).unwrap();
         let (_, block) = block.split_once('\n').unwrap();

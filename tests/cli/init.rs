@@ -65,14 +65,16 @@ impl Workspace {
     }
 }
 
-/// The address under `firewall:` differs between machines, and one without a network has none.
+/// Normalizes the address under `firewall:`, which differs between machines and is missing on a
+/// machine without a network.
 fn without_own_address(inventory: &str) -> String {
-    let lines = inventory
-        .lines()
-        .map(|line| match line.starts_with("  allow: [") {
-            true => "  allow: [127.0.0.1]  # this machine\n".to_owned(),
-            false => format!("{line}\n"),
-        });
+    let lines = inventory.lines().map(|line| {
+        if line.starts_with("  allow: [") {
+            "  allow: [127.0.0.1]  # this machine\n".to_owned()
+        } else {
+            format!("{line}\n")
+        }
+    });
     lines.collect()
 }
 
@@ -245,7 +247,7 @@ fn on_a_terminal_an_invalid_answer_repeats_the_question() {
 }
 
 #[test]
-fn each_example_is_written_as_the_repository_has_it() {
+fn each_written_example_matches_the_repository() {
     let cli = Cli::new();
     for entry in std::fs::read_dir(project_path("examples")).unwrap() {
         let source = entry.unwrap().path();
@@ -255,7 +257,7 @@ fn each_example_is_written_as_the_repository_has_it() {
         let name = source.file_name().unwrap().to_str().unwrap();
         cli.run(&["init", "--example", name]).assert_success();
 
-        // Others are what a build or a deploy in that folder has left.
+        // Compare only tracked files: a build or a deploy may have left others in that folder.
         let mut git = std::process::Command::new("git");
         let tracked = run_with_timeout(git.arg("ls-files").current_dir(&source), 60);
         let tracked = tracked.assert_success().stdout;

@@ -27,7 +27,8 @@ fn create_release() -> Cli {
     cli
 }
 
-/// `machine` has the system, the kernel's architecture, and the bits of the programs.
+/// Runs the installer. `machine` fakes the OS, the kernel's architecture and the userland's
+/// bitness.
 fn install(cli: &Cli, machine: &str) -> CommandOutput {
     install_with(cli, machine, "--prefix \"$PWD/my tools\"")
 }
@@ -62,7 +63,7 @@ fn the_archive_for_the_machine_is_installed() {
 }
 
 #[test]
-fn an_archive_with_another_sum_replaces_nothing() {
+fn a_checksum_mismatch_keeps_the_installed_program() {
     let cli = create_release();
     install(&cli, "Linux x86_64 64").assert_success();
     let archive = |name| cli.path(&format!("release/sdtd-1.2.3-{name}.tar.gz"));
@@ -87,7 +88,7 @@ fn the_advice_for_path_names_an_absolute_folder() {
 }
 
 #[test]
-fn sums_may_have_windows_line_ends() {
+fn the_checksum_file_may_have_crlf_line_endings() {
     let cli = create_release();
     run_with_timeout(&mut cli.shell(r"sed -i 's/$/\r/' release/SHA256SUMS"), 60).assert_success();
 
@@ -95,7 +96,7 @@ fn sums_may_have_windows_line_ends() {
 }
 
 #[test]
-fn an_obstacle_in_the_prefix_is_named_and_no_program_is_installed() {
+fn a_conflicting_path_in_the_prefix_is_reported_and_nothing_is_installed() {
     for (obstacle, cause) in [
         ("mkdir -p tools/bin/sdtd", "bin/sdtd is a folder"),
         ("mkdir tools && touch tools/share", "can't write to"),

@@ -29,7 +29,7 @@ fn installed_files(cli: &Cli, python: &str) -> String {
 
 #[test]
 #[ignore = "needs pip and a package index"]
-fn markers_are_decided_for_the_hosts() {
+fn environment_markers_are_evaluated_for_the_hosts() {
     let cli = Cli::new();
     cli.write(
         "app/requirements.txt",
@@ -41,7 +41,7 @@ fn markers_are_decided_for_the_hosts() {
         "only Windows needs it"
     );
 
-    // Debian 12 has Python 3.11.2, and redis needs the package before 3.11.3.
+    // Debian 12 has Python 3.11.2, and redis needs `async_timeout` before 3.11.3.
     assert!(installed_files(&cli, "3.11").contains("lib/async_timeout/"));
     let newer = installed_files(&cli, "3.13");
     assert!(!newer.contains("lib/async_timeout/"));
@@ -53,14 +53,18 @@ fn markers_are_decided_for_the_hosts() {
 
 #[test]
 #[ignore = "needs pip and a package index"]
-fn all_faulty_requirements_are_named_at_once() {
+fn all_unresolvable_requirements_are_reported_together() {
     let cli = Cli::new();
     cli.write(
         "app/requirements.txt",
         "six==1.16.0\npsycopg2-binary==2.9.9\npsycopg2==2.9.10\ndjango>=6.0  # the latest\n",
     );
     let output = lock(&cli, "app/requirements.txt").assert_code(1);
-    let text = Vec::from_iter(output.combined().split_whitespace()).join(" ");
+    let text = output
+        .combined()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     for expected in [
         "psycopg2-binary==2.9.9 is compiled, and has no wheel for Python 3.13 on",
         "psycopg2==2.9.10 is compiled",
@@ -114,7 +118,7 @@ fn source_packages_and_own_wheels_become_files_of_the_app() {
 
 #[test]
 #[ignore = "needs pip and a package index"]
-fn projects_and_the_locks_of_uv_are_understood() {
+fn pyproject_toml_and_uv_lock_are_accepted() {
     let cli = Cli::new();
     let project = "[project]\nname = 'api'\nversion = '1'\nrequires-python = '>=3.12'\n\
                    dependencies = ['six==1.15.0']\n[dependency-groups]\ndev = ['idna']\n";

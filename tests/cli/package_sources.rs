@@ -1,4 +1,5 @@
-//! Where packages come from: by the tools of the operator's machine, and by what a cluster has.
+//! The choice of a package's source: it depends on the tools of the operator's machine, and on the
+//! package that the cluster already uses.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -94,7 +95,7 @@ fn a_new_host_gets_the_archive_of_the_cluster_from_a_machine_with_maven() {
 }
 
 #[test]
-fn a_machine_that_can_not_get_the_jars_of_the_cluster_says_so() {
+fn deploy_warns_if_it_cannot_get_the_package_that_the_cluster_uses() {
     let machine = machine_with_two_sources();
     install_maven(&machine);
     machine.sdtd(&["deploy", "--yes"]).assert_success();
@@ -130,7 +131,7 @@ fn a_package_of_the_distribution_for_a_new_host_replaces_none_on_the_others() {
 }
 
 #[test]
-fn all_missing_tools_are_named_at_once_before_any_change() {
+fn all_missing_tools_are_reported_together_before_any_change() {
     let machine = Machine::new();
     let archives = "{ archives: { lacks: { lamp: the wick for lamps }, parts: [{ url: \"http://127.0.0.1:1/c.tar\" }] } }";
     write_service(&machine, "candle", &format!("{MAVEN}, {archives}"));
@@ -157,7 +158,7 @@ fn all_missing_tools_are_named_at_once_before_any_change() {
     }
     assert!(!machine.path("home/local/lit/n1/opt").exists());
 
-    // Without `lamp` the archives of `candle` will do, and a file needs no tool.
+    // Without `lamp` the archives of `candle` suffice, and a file needs no tool.
     machine.write("torch.tar", &tar("torch/flame", ""));
     write_inventory(&machine, "candle: {}, torch: { package: torch.tar }");
     machine

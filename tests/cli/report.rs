@@ -65,7 +65,7 @@ fn the_markdown_can_be_french() {
 }
 
 #[test]
-fn another_kind_of_file_is_refused() {
+fn an_unknown_output_extension_is_refused() {
     let cli = cli_with_results();
 
     cli.run(&["report", "--out", "inventory.yaml"])

@@ -99,7 +99,7 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
     cluster.run("plan --check").assert_success();
     cluster.run("scale --store-replicas 1").assert_success();
 
-    // A host that lost them gets them from the other.
+    // A host that has lost its secrets file gets the secrets from the other host.
     std::fs::remove_file(cluster.secrets_file("a")).unwrap();
     cluster.run("deploy --verbose").assert_success();
     assert_eq!(cluster.read_secret("password"), password);

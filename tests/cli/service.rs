@@ -22,8 +22,8 @@ pub fn cli_with_store() -> Cli {
     cli
 }
 
-/// Checks a folder, and returns each finding as `FILE:LINE CODE CAUSE`. The exit code must say
-/// whether one is an error.
+/// Checks a folder, and returns each finding as `FILE:LINE CODE CAUSE`. Asserts that the exit
+/// code reflects whether any finding is an error.
 fn check_folder(cli: &Cli, folder: &str) -> Vec<String> {
     let test_services = project_path("tests/fixtures/services");
     let output = cli.run(&[
@@ -192,9 +192,12 @@ fn is_top_level(example: &str) -> bool {
 fn the_examples_of_the_documents_have_only_known_keys() {
     let patterns = yaml_examples("docs/extend/patterns.md")
         .into_iter()
-        .map(|example| match is_top_level(&example) {
-            true => example,
-            false => format!("roles:\n  thing:\n    {}", example.replace('\n', "\n    ")),
+        .map(|example| {
+            if is_top_level(&example) {
+                example
+            } else {
+                format!("roles:\n  thing:\n    {}", example.replace('\n', "\n    "))
+            }
         });
     for example in patterns.chain(yaml_examples("docs/extend/core-keys.md")) {
         let (root, _) = parse_yaml(&example).unwrap();
@@ -231,7 +234,7 @@ fn a_key_that_only_one_service_uses_documents_its_use_case() {
     let reason = regex_lite::Regex::new("[Ff]or (services|roles|processes|packages) ").unwrap();
     let mut without_reason = BTreeSet::new();
     for shape in &shapes {
-        // The reason of a key also counts for the keys inside it, which follow it.
+        // The reason given for a key also covers its nested keys, which are listed after it.
         let mut outer_path = "-".to_owned();
         for entry in shape
             .entries

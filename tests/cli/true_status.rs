@@ -1,4 +1,5 @@
-//! "Verified" and "no alerts" are only said when they are known, with a service on a local host.
+//! sdtd only reports "verified" and "no alerts" if it could check that. The tests use a service on
+//! a local host.
 
 use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 
@@ -62,7 +63,7 @@ fn a_local_host_does_not_get_the_variables_of_the_operator() {
 }
 
 #[test]
-fn watch_raises_an_alert_when_it_can_make_no_plan() {
+fn watch_raises_an_alert_when_planning_fails() {
     let (cluster, deployed) = Cluster::deploy("true");
     deployed.assert_success();
 

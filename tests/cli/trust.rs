@@ -1,4 +1,4 @@
-//! An inventory from a stranger runs nothing by being looked at.
+//! Inspecting an untrusted inventory does not execute any code from it.
 
 use crate::support::cli::{Cli, run_with_timeout};
 
@@ -100,7 +100,7 @@ fn a_value_from_the_environment_is_in_no_plan() {
 }
 
 #[test]
-fn a_template_without_an_end_is_stopped() {
+fn a_template_that_never_terminates_is_stopped() {
     let cli = Cli::new();
     std::fs::create_dir_all(cli.path("theirs/spin")).unwrap();
     let endless = "{% for a in range(99999) %}{% for b in range(99999) %}{% endfor %}{% endfor %}";

@@ -28,7 +28,7 @@ fn remove(path: &str) -> Step {
     }
 }
 
-/// Creates, changes and removes each of them, also after somebody else has changed it.
+/// Creates, changes and removes each kind of resource, also after an external change to it.
 pub async fn scenario(transcript: &mut Transcript) {
     let folder = transcript.path("/etc/thing");
     let inner = transcript.path("/etc/thing/a b/it's");

@@ -2,10 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{
-    CommandChannel, HookResult, LocalMachine, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths,
-    SshConnection, SshOptions,
+    CommandChannel, HookResult, HostStatePaths, LocalMachine, PrivilegeMethod, RemoteHost,
+    ShellHost, SocketPaths, SshConnection, SshOptions,
 };
 use sdtd_model::id::HostName;
 use sdtd_testkit::fake_host::{FakeCluster, FakeHost, FakeHostState};
@@ -31,7 +30,7 @@ impl Host {
     pub fn fake() -> Self {
         let world = Arc::new(Mutex::new(FakeCluster::default()));
         // A fake host runs no hooks, so the exit code is derived from the hook's text.
-        let answer = |world: &FakeCluster, host: &HostName, path: &str| {
+        let respond = |world: &FakeCluster, host: &HostName, path: &str| {
             let fails = world.hosts[host]
                 .files
                 .get(path)
@@ -41,7 +40,7 @@ impl Host {
                 lines: Vec::new(),
             }
         };
-        world.lock().unwrap().hooks = Some(Arc::new(answer));
+        world.lock().unwrap().hooks = Some(Arc::new(respond));
         let remote = RemoteHost::from(FakeHost::new(&world, &fake_name()));
         let folder = tempfile::tempdir().unwrap();
         Self {

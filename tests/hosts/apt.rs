@@ -1,17 +1,16 @@
 //! Offline upload of distribution packages: the operator's machine downloads them for a host
 //! without internet access.
 //!
-//! Most tests use a fake apt-get that logs its arguments, on both sides. One uses the real one in a
-//! Debian 12 chroot without a network; it needs root and debootstrap.
+//! Most tests use a fake apt-get that logs its arguments, on both sides. One test uses the real
+//! apt-get in a Debian 12 chroot without a network; it needs root and debootstrap.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use sdtd_host::step_script::{HostStatePaths, steps_script};
-use sdtd_packages::PackageCache;
-use sdtd_packages::apt::{AptSystem, DESCRIBE_HOST_SCRIPT};
+use sdtd_host::{HostStatePaths, steps_script};
+use sdtd_packages::{AptSystem, DESCRIBE_HOST_SCRIPT, PackageCache};
 use sdtd_plan_model::Step;
 
 use crate::cli::bundle::{CANDLE, Machine};
@@ -37,7 +36,8 @@ const DPKG: &str = "#!/bin/sh\necho amd64\n";
 const ID: &str = "#!/bin/sh\n[ \"$*\" = -u ] && echo 0 && exit\nexec /usr/bin/id \"$@\"\n";
 
 /// Creates a machine whose service is a distribution package. The shell commands `lists`,
-/// `mirror` and `install` run before the operator's search, its download, and the host's installation.
+/// `mirror` and `install` run before the operator's search, its download, and the host's
+/// installation.
 fn machine_with_fake_apt(lists: &str, mirror: &str, install: &str) -> Machine {
     let machine = Machine::new();
     let bin = machine.path("bin");
@@ -160,7 +160,7 @@ impl Chroot {
         let mut command = Command::new("unshare");
         command
             .args(["--net", "--mount", "sh", "-c", &inside])
-            // That folder is not in the chroot, and the scripts of packages call `mktemp`.
+            // `$TMPDIR` does not exist in the chroot, and maintainer scripts call `mktemp`.
             .env_remove("TMPDIR")
             .stdin(Stdio::null());
         run_with_timeout(&mut command, 500).assert_success().stdout

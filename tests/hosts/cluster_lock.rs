@@ -5,13 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use sdtd_host::lock::{
-    ClusterLock, LEASE, LockOwner, LockRequest, LockResponse, LockWait, ask_all_hosts, lock_script,
-    parse_response, with_lock,
+    ClusterLock, LEASE, LockError, LockOwner, LockRequest, LockResponse, LockWait, ask_all_hosts,
+    lock_script, parse_response, with_lock,
 };
-use sdtd_host::step_script::HostStatePaths;
-use sdtd_host::{ConnectedHosts, RemoteHost};
+use sdtd_host::{ConnectedHosts, HostStatePaths, RemoteHost};
 use sdtd_model::StopSignal;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::HostName;
 use sdtd_testkit::fake_host::{FakeCluster, FakeHost};
 
@@ -71,8 +69,8 @@ impl LockFixture {
             .map(|(owner, _)| owner.run.clone())
     }
 
-    /// Takes the lock, and releases it at once.
-    async fn take(&self, run: &str) -> Result<(), CommandFailure> {
+    /// Takes the lock, and releases it immediately.
+    async fn take(&self, run: &str) -> Result<(), LockError> {
         self.with_lock(run, async |_| ()).await
     }
 
@@ -80,7 +78,7 @@ impl LockFixture {
         &self,
         run: &str,
         work: impl AsyncFnOnce(&ClusterLock) -> T,
-    ) -> Result<T, CommandFailure> {
+    ) -> Result<T, LockError> {
         let wait = LockWait {
             timeout: Duration::ZERO,
             stop: &self.stop,
@@ -94,7 +92,7 @@ async fn a_second_run_is_refused_and_the_error_names_the_owner() {
     let fixture = three_hosts();
     fixture.hold(&["h1", "h2", "h3"], &remote_owner(), 12);
     let refused = fixture.take("mine").await.err().unwrap();
-    assert_eq!(refused.kind, FailureKind::Locked);
+    assert!(matches!(refused, LockError::Held(_)));
     let message = refused.to_string();
     assert!(
         message.contains("eve on elsewhere") && message.contains("12 s ago"),
@@ -112,10 +110,10 @@ async fn a_second_run_is_refused_and_the_error_names_the_owner() {
 async fn a_minority_of_hosts_is_not_enough_and_is_released() {
     let fixture = three_hosts();
     fixture.hold(&["h1", "h2"], &remote_owner(), 1);
-    assert_eq!(
-        fixture.take("mine").await.err().unwrap().kind,
-        FailureKind::Locked
-    );
+    assert!(matches!(
+        fixture.take("mine").await.err().unwrap(),
+        LockError::Held(_)
+    ));
     assert_eq!(fixture.held_by("h3"), None, "a partial lock is released");
 }
 
@@ -141,7 +139,7 @@ async fn an_expired_lease_can_be_taken_over() {
 }
 
 #[tokio::test]
-async fn a_dead_run_of_this_machine_is_recognised_at_once() {
+async fn a_dead_run_on_this_machine_is_detected_immediately() {
     let fixture = three_hosts();
     let dead = LockOwner {
         pid: u32::MAX,
@@ -172,7 +170,7 @@ async fn only_one_of_two_runs_takes_over_a_dead_owner() {
     assert!(
         first
             .iter()
-            .all(|(_, answer)| answer == &Ok(LockResponse::Yes))
+            .all(|(_, response)| response == &Ok(LockResponse::Yes))
     );
 
     let second = ask_all_hosts(
@@ -181,8 +179,11 @@ async fn only_one_of_two_runs_takes_over_a_dead_owner() {
         &take_over("second"),
     )
     .await;
-    let held = |answer: &Result<LockResponse, _>| matches!(answer, Ok(LockResponse::Held(Some(other), _)) if other.run == "first");
-    assert!(second.iter().all(|(_, answer)| held(answer)), "{second:?}");
+    let held = |response: &Result<LockResponse, _>| matches!(response, Ok(LockResponse::Held(Some(other), _)) if other.run == "first");
+    assert!(
+        second.iter().all(|(_, response)| held(response)),
+        "{second:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -217,23 +218,23 @@ async fn a_run_that_waits_for_the_lock_ends_when_it_is_interrupted() {
         async |_| (),
     )
     .await;
-    assert_eq!(waited.err().unwrap().kind, FailureKind::Interrupted);
+    assert!(matches!(waited.err().unwrap(), LockError::Interrupted));
 }
 
 #[tokio::test]
 async fn unlock_breaks_the_lock_of_any_owner() {
     let fixture = three_hosts();
     fixture.hold(&["h1", "h2", "h3"], &remote_owner(), 0);
-    let answers = ask_all_hosts(
+    let responses = ask_all_hosts(
         &fixture.connected,
         &fixture.state_paths,
         &LockRequest::Break,
     )
     .await;
     assert!(
-        answers
+        responses
             .iter()
-            .all(|(_, answer)| answer == &Ok(LockResponse::Yes))
+            .all(|(_, response)| response == &Ok(LockResponse::Yes))
     );
     assert!(fixture.take("mine").await.is_ok());
 }
@@ -283,7 +284,7 @@ async fn a_host_that_hangs_does_not_hide_a_lost_lock() {
         set_hanging(true);
         wait_for_stop(&fixture.stop).await;
 
-        // A fake host has no time limit, so the release would wait for ever.
+        // A fake host has no timeout, so releasing the lock would block forever.
         set_hanging(false);
         lock.loss_reason()
     });

@@ -5,18 +5,17 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use sdtd_host::ConnectedHosts;
 use sdtd_host::{
-    CommandChannel, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths, SshConnection, SshOptions,
+    CommandChannel, ConnectedHosts, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths,
+    SshConnection, SshOptions,
 };
 use sdtd_model::id::HostName;
-use sdtd_plan::check::{
-    CheckVerdict, RequiredConnection, connection_checks, problems_with_verdict,
+use sdtd_plan::{
+    CheckVerdict, RequiredConnection, connection_checks, problems_with_verdict, rendered_files,
     required_connections,
 };
-use sdtd_plan::planner;
 use sdtd_run::observe::observe_all;
-use sdtd_run::prepare::connections::test_connections;
+use sdtd_run::prepare::test_connections;
 
 use crate::support::dashboard::wait_for;
 use crate::support::simulator::Simulator;
@@ -162,7 +161,7 @@ fn list_required_connections(services: &str) -> BTreeSet<String> {
         let (session, _collected) = simulator.create_session();
         let observed = observe_all(&session).await.unwrap();
         let input = session.plan_input(&observed);
-        let files = planner::rendered_files(input).unwrap();
+        let files = rendered_files(input).unwrap();
 
         let all = required_connections(
             &observed.cluster,
@@ -214,10 +213,7 @@ fn blocked_hosts_are_reported_with_the_ports_to_open() {
                     server: format!("ring.node@h{to}").parse().unwrap(),
                     from: host_name(from),
                 };
-                tested.insert(
-                    connection,
-                    Some(sdtd_plan::check::ConnectionFailure::Dropped),
-                );
+                tested.insert(connection, Some(sdtd_plan::ConnectionFailure::Dropped));
             }
         }
     }

@@ -13,11 +13,10 @@ use tokio::sync::{Mutex, Semaphore};
 
 use sdtd_driver::DriverRegistry;
 use sdtd_facts::DirFact;
-use sdtd_host::ConnectedHosts;
 use sdtd_host::lock::LockRequest;
-use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{
-    CommandChannel, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths, SshConnection, SshOptions,
+    CommandChannel, ConnectedHosts, HostStatePaths, PrivilegeMethod, RemoteHost, ShellHost,
+    SocketPaths, SshConnection, SshOptions,
 };
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::StopSignal;
@@ -353,10 +352,10 @@ async fn taking_the_lock_removes_relay_leftovers_of_a_dead_run() {
 
     let hosts = fixture.connect().await;
     let take = LockRequest::Take(sdtd_host::lock::LockOwner::current_process("next"));
-    let answers = sdtd_host::lock::ask_all_hosts(&hosts, &fixture.state_paths(), &take).await;
+    let responses = sdtd_host::lock::ask_all_hosts(&hosts, &fixture.state_paths(), &take).await;
     assert!(
-        answers.iter().all(|(_, answer)| answer.is_ok()),
-        "{answers:?}"
+        responses.iter().all(|(_, response)| response.is_ok()),
+        "{responses:?}"
     );
 
     fixture.assert_cleaned_up(2);

@@ -13,7 +13,7 @@ use sdtd_host::{SocketPaths, SshConnection, SshOptions};
 
 use crate::support::ssh_servers::{Servers, address};
 
-/// More than any buffer between the two ends holds.
+/// The payload is larger than any buffer between client and server.
 const PAYLOAD_SIZE: usize = 4 << 20;
 
 async fn connect(servers: &Servers, sockets: &Path) -> SshConnection {
@@ -52,8 +52,8 @@ fn echo(mut client: TcpStream) -> Vec<u8> {
     received
 }
 
-/// Closes its side at once, and waits for the client to close.
-fn close_at_once(client: TcpStream) -> Vec<u8> {
+/// Closes the server's side of the connection immediately, and waits for the client to close.
+fn close_immediately(client: TcpStream) -> Vec<u8> {
     client.shutdown(std::net::Shutdown::Write).unwrap();
     let mut received = Vec::new();
     let _ = (&client).read_to_end(&mut received);
@@ -88,7 +88,7 @@ async fn a_tunnel_carries_data_and_reports_a_closed_port() {
             .all(|received| *received == bytes)
     );
 
-    let (port, server) = serve(1, close_at_once);
+    let (port, server) = serve(1, close_immediately);
     let mut stream = ssh.dial("127.0.0.1", port).await.unwrap();
     assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
     drop(stream);
@@ -96,7 +96,7 @@ async fn a_tunnel_carries_data_and_reports_a_closed_port() {
     let received = received.await.unwrap();
     assert!(received.iter().all(Vec::is_empty), "{received:?}");
 
-    // The port is closed now, which must be reported at once.
+    // The port is closed now, which must be reported immediately.
     let refused = ssh.dial("127.0.0.1", port).await.err().unwrap();
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{refused}");
 

@@ -8,11 +8,12 @@ use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
 use crate::support::load::Load;
 
-/// A user notices a new address much later, when all connections to the old one have timed out.
+/// The delay before the deploy. A user notices a new address only long after all connections to the
+/// old address have timed out.
 const TIME_UNTIL_NOTICED: Duration = Duration::from_secs(90);
 
-/// Controllers remember each other's addresses, and those of 3.9 do not notice a change by
-/// themselves.
+/// KRaft controllers remember each other's addresses, and in Kafka 3.9 they do not pick up a
+/// change by themselves.
 pub fn kraft_3_follows_a_new_address(lab: &mut Lab) {
     change_address_and_name(
         lab,

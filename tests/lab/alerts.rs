@@ -1,5 +1,5 @@
-//! Real faults make each alert fire and end: in a real Prometheus that scrapes the dashboard, and
-//! in `sdtd watch`.
+//! Real faults make each alert fire and resolve: in a real Prometheus that scrapes the dashboard,
+//! and in `sdtd watch`.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -78,18 +78,18 @@ impl AlertObservers {
             .append_pair("query", query)
             .finish();
         wait_for(&format!("{query} has a result: {has_result}"), 240, || {
-            let answer = send_request(&self.address, "POST /api/v1/query", &[], &form).text();
+            let response = send_request(&self.address, "POST /api/v1/query", &[], &form).text();
             let result =
-                serde_json::from_str::<Value>(&answer).unwrap_or_default()["data"]["result"]
+                serde_json::from_str::<Value>(&response).unwrap_or_default()["data"]["result"]
                     .clone();
             (result.as_array().map(|series| !series.is_empty()) == Some(has_result))
                 .then_some(())
-                .ok_or(answer)
+                .ok_or(response)
         });
     }
 
-    /// Runs one check of `sdtd watch`, and returns all that it has sent so far, a line `STATE KIND
-    /// SUBJECT` each.
+    /// Runs one check of `sdtd watch`, and returns all notifications sent so far, one
+    /// `STATE KIND SUBJECT` per line.
     fn run_watch(&self) -> String {
         let command = r#"echo "$SDTD_ALERT_STATE $SDTD_ALERT_KIND $SDTD_ALERT_SUBJECT" >>sent"#;
         let output = self
@@ -127,9 +127,9 @@ impl AlertObservers {
     }
 }
 
-/// Each alert fires and ends, none fires for maintenance by sdtd, and each panel of Grafana's
+/// Each alert fires and resolves, none fires for maintenance by sdtd, and each panel of Grafana's
 /// dashboard has data.
-pub fn each_alert_fires_and_ends_on_a_real_fault(lab: &mut Lab) {
+pub fn each_alert_fires_and_resolves_on_a_real_fault(lab: &mut Lab) {
     skip_unless_installed("promtool");
     lab.reset_hosts();
     lab.run(&["loop", "pi3", "/var/lib/kafka", "600"]);
@@ -195,7 +195,7 @@ pub fn each_alert_fires_and_ends_on_a_real_fault(lab: &mut Lab) {
 
     drop(load);
     lab.on("pi1", "systemctl stop busy");
-    // With a quota the load of pi1 is its own, not that of this machine.
+    // Keep a CPU quota, so that pi1 reports its own load instead of the test machine's.
     lab.run(&["cpu", "pi1", "100"]);
     lab.on(
         "pi3",
@@ -245,8 +245,8 @@ pub fn each_alert_fires_and_ends_on_a_real_fault(lab: &mut Lab) {
     observers.assert_alerts("resolved", &slow);
 }
 
-/// Makes clients of pi5 wait for new sessions while the other servers are frozen. Its mean latency
-/// then stays high.
+/// Makes clients of pi5 wait for new sessions while the other servers are frozen. The mean latency
+/// of pi5 then stays high.
 fn raise_latency(lab: &Lab) {
     let signal_others = |signal: &str| {
         for host in ["pi1", "pi2"] {
@@ -257,8 +257,8 @@ fn raise_latency(lab: &Lab) {
         }
     };
 
-    // A ConnectRequest: its length, version and last transaction, a timeout of 30 s, no session, an
-    // empty password.
+    // ZooKeeper's ConnectRequest: length, protocol version and last zxid, a timeout of 30 s, no
+    // session id, and an empty password.
     let request = [
         &44_u32.to_be_bytes()[..],
         &[0; 12],

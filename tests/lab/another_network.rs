@@ -2,10 +2,9 @@
 
 use crate::support::cli::{Cli, CommandOutput};
 use crate::support::dashboard::wait_for;
-use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
+use crate::support::lab::{HOSTS, Lab};
 
-const HOSTS: [&str; 5] = ["pi1", "pi2", "pi3", "pi4", "pi5"];
 const PSQL: &str = "/opt/postgresql/bin/psql -h /var/lib/sdtd-postgresql/tmp -U postgres -At";
 const HDFS: &str = "HADOOP_USER_NAME=hdfs sh /etc/hdfs/client/run.sh hdfs dfs";
 
@@ -24,8 +23,8 @@ pub fn zookeeper_keeps_its_messages(lab: &mut Lab) {
     move_kafka(lab, "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }");
 }
 
-/// The new network does not know the names of the old one, so the inventory gets numbers.
-pub fn kraft_keeps_its_messages_when_names_are_lost(lab: &mut Lab) {
+/// The old host names do not resolve in the new network, so the inventory switches to IP addresses.
+pub fn kraft_keeps_its_messages_when_host_names_stop_resolving(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let numbers = Inventory::new().with_services(
@@ -148,11 +147,11 @@ pub fn a_cluster_that_was_powered_off_returns_by_itself(lab: &mut Lab) {
     run(&cli, "stop --poweroff");
     for host in HOSTS {
         wait_for("the host is off", 60, || {
-            let answer = lab.try_on(host, "true");
-            (answer.code != Some(0)).then_some(()).ok_or(String::new())
+            let output = lab.try_on(host, "true");
+            (output.code != Some(0)).then_some(()).ok_or(String::new())
         });
     }
-    // A host is not quite off when its sshd has ended.
+    // A host is still shutting down after its sshd has exited.
     std::thread::sleep(std::time::Duration::from_secs(10));
     for host in HOSTS {
         lab.run(&["boot", host]);

@@ -29,12 +29,12 @@ pub fn arm64_and_armhf_hosts_are_deployed_rolled_and_scaled(lab: &mut Lab) {
 
     let cli = Cli::new();
     let inventory = cli.write_inventory(&inventory_text(400));
-    run_patiently(&cli, &["deploy", path_str(&inventory), "--yes"])
+    run_with_long_timeouts(&cli, &["deploy", path_str(&inventory), "--yes"])
         .assert_contains(&["deployed and verified"]);
 
     let before = read_broker_start_times(lab, &ARCHITECTURES[..2]);
     cli.write_inventory(&inventory_text(300));
-    run_patiently(&cli, &["deploy", path_str(&inventory), "--yes"])
+    run_with_long_timeouts(&cli, &["deploy", path_str(&inventory), "--yes"])
         .assert_contains(&["deployed and verified"]);
     let after = read_broker_start_times(lab, &ARCHITECTURES[..2]);
     for (before, after) in before.iter().zip(&after) {
@@ -42,10 +42,10 @@ pub fn arm64_and_armhf_hosts_are_deployed_rolled_and_scaled(lab: &mut Lab) {
     }
 
     let args = ["scale", path_str(&inventory), "--brokers", "3", "--yes"];
-    run_patiently(&cli, &args).assert_contains(&["deployed and verified"]);
+    run_with_long_timeouts(&cli, &args).assert_contains(&["deployed and verified"]);
     read_broker_start_times(lab, &ARCHITECTURES);
-    run_patiently(&cli, &["verify", path_str(&inventory)]).assert_contains(&["verified"]);
-    run_patiently(&cli, &["plan", "--check", path_str(&inventory)]);
+    run_with_long_timeouts(&cli, &["verify", path_str(&inventory)]).assert_contains(&["verified"]);
+    run_with_long_timeouts(&cli, &["plan", "--check", path_str(&inventory)]);
 }
 
 fn inventory_text(requests: u32) -> String {
@@ -62,7 +62,7 @@ fn inventory_text(requests: u32) -> String {
 }
 
 /// Runs sdtd with the longer timeouts that emulated hosts need. It must succeed.
-fn run_patiently(cli: &Cli, args: &[&str]) -> CommandOutput {
+fn run_with_long_timeouts(cli: &Cli, args: &[&str]) -> CommandOutput {
     let mut command = cli.sdtd(args);
     command.env("SDTD_PATIENCE", "10");
     let output = run_with_timeout(&mut command, TIMEOUT).assert_success();
@@ -74,7 +74,7 @@ fn run_patiently(cli: &Cli, args: &[&str]) -> CommandOutput {
     output
 }
 
-/// Returns when the broker of each host was started. Fails if one is not running.
+/// Returns when the broker of each host was started. Fails if a broker is not running.
 fn read_broker_start_times(lab: &Lab, hosts: &[(&str, &str, &str)]) -> Vec<String> {
     let started = "systemctl is-active kafka-broker && \
                    systemctl show --value -p ExecMainStartTimestampMonotonic kafka-broker";

@@ -1,5 +1,5 @@
 //! Brokers that this machine can't reach: messages go through tunnels, and `sdtd bench` finds three
-//! prepared limits.
+//! injected bottlenecks.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::support::lab::inventory::Inventory;
 
 const DATA: &str = "/var/lib/kafka";
 
-pub fn bench_names_each_prepared_bottleneck(lab: &mut Lab) {
+pub fn bench_identifies_each_injected_bottleneck(lab: &mut Lab) {
     lab.reset_hosts();
     lab.run(&["loop", "pi3", DATA, "8000"]);
     let cli = Cli::new();

@@ -21,8 +21,8 @@ const SERVICES: &str = "services:
 const UNIT: &str = "cassandra-server";
 const DATA: &str = "/var/lib/cassandra/server";
 
-/// Deploys three servers and changes them under load. With `./test --full`, one also loses its
-/// disk.
+/// Deploys three servers and changes them under load. With `./test --full`, a server also loses
+/// its disk.
 pub fn no_row_is_lost_through_faults_roll_and_scale(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
@@ -79,8 +79,8 @@ fn hosts_with_server(lab: &Lab) -> Vec<&'static str> {
     HOSTS.into_iter().filter(has_data).collect()
 }
 
-/// Deletes the data of a seed. It must not start empty by itself; with `--reinitialize` it gets its
-/// old place in the ring back.
+/// Deletes the data of a seed node. The node must not start empty by itself; with `--reinitialize`
+/// it gets its old place in the ring back.
 fn lose_disk(lab: &Lab, cli: &Cli, inventory: &Path) {
     lab.on(
         "pi1",

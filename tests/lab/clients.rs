@@ -73,7 +73,7 @@ pub fn produce(host: &str, partition: i64, message: &str) {
     produce_to(TOPIC, host, partition, message);
 }
 
-/// Writes one message to a topic. It must be acknowledged.
+/// Produces one message to a topic; fails unless it is acknowledged.
 pub fn produce_to(topic: &str, host: &str, partition: i64, message: &str) {
     let output = try_produce(topic, host, partition, message);
     let stderr_text = String::from_utf8_lossy(&output.stderr);
@@ -83,7 +83,7 @@ pub fn produce_to(topic: &str, host: &str, partition: i64, message: &str) {
     );
 }
 
-/// Tries to write one message, and returns how kcat ended.
+/// Tries to write one message, and returns kcat's exit status and output.
 pub fn try_produce(topic: &str, host: &str, partition: i64, message: &str) -> Output {
     let mut child = Command::new("kcat")
         .args(["-P", "-b", &format!("{}:9092", address(host)), "-t", topic])

@@ -15,7 +15,7 @@ fn sleep_seconds(seconds: u64) {
     std::thread::sleep(Duration::from_secs(seconds));
 }
 
-/// One server of one service is enough.
+/// The cluster is a single ZooKeeper server, since its size does not matter here.
 pub fn a_plan_is_checked_again_after_a_long_prompt(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();

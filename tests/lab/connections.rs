@@ -1,5 +1,5 @@
-//! Connects to the same cluster through a jump host, from another machine, and from two machines at
-//! once.
+//! Connects to the same cluster through a jump host, from another machine, and from two machines
+//! concurrently.
 
 use crate::support::cli::{Cli, path_str};
 use crate::support::lab::inventory::Inventory;
@@ -59,8 +59,8 @@ pub fn another_machine_finds_nothing_to_do(lab: &mut Lab) {
     assert_eq!(output.events().count("step-finished"), 0);
 }
 
-/// The second deploy learns who holds the lock and since when, and changes nothing.
-pub fn a_second_deploy_is_told_who_holds_the_lock(lab: &mut Lab) {
+/// The second deploy reports who holds the lock and since when, and changes nothing.
+pub fn a_concurrent_deploy_reports_the_lock_holder(lab: &mut Lab) {
     lab.reset_hosts();
     let (first, second) = (Cli::new(), Cli::new());
     let default_inventory = first.write_inventory(&Inventory::new().text());

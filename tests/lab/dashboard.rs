@@ -1,5 +1,5 @@
 //! The dashboard in a real browser, while brokers and hosts die. `SDTD_SCREENSHOTS=FOLDER` saves
-//! pictures of each state.
+//! screenshots of each state.
 
 use std::time::{Duration, Instant};
 
@@ -104,9 +104,9 @@ impl WatchedCluster {
         );
     }
 
-    /// Checks that the open page names the cause within 3 s, that pages answer within 1 s, and that
+    /// Checks that the open page shows the cause within 3 s, that pages load within 1 s, and that
     /// the charts keep updating.
-    fn assert_cause_is_named(&mut self, name: &str, sentence: &str) {
+    fn assert_cause_is_reported(&mut self, name: &str, sentence: &str) {
         let began = Instant::now();
         self.browser
             .wait_for_text("#sentence", sentence, 3 * slack() + 1);
@@ -143,7 +143,8 @@ impl WatchedCluster {
     }
 }
 
-/// Every page shows what the cluster has, hostile messages stay text, and a frozen broker is named.
+/// Every page shows the cluster's state, hostile messages are escaped, and a frozen broker is
+/// reported.
 pub fn every_page_shows_the_cluster(lab: &mut Lab) {
     with_watched_cluster(lab, |lab, cluster| {
         cluster
@@ -198,7 +199,7 @@ pub fn every_page_shows_the_cluster(lab: &mut Lab) {
 
         cluster.browser.visit("overview");
         lab.on("pi5", "systemctl kill -s STOP kafka-broker");
-        cluster.assert_cause_is_named("frozen", "kafka.broker@pi5 is frozen");
+        cluster.assert_cause_is_reported("frozen", "kafka.broker@pi5 is frozen");
         lab.on("pi5", "systemctl kill -s CONT kafka-broker");
         cluster
             .browser
@@ -206,8 +207,8 @@ pub fn every_page_shows_the_cluster(lab: &mut Lab) {
     })
 }
 
-/// A script, a 64-bit number, invalid UTF-8 and 5 MB are shown as they are, and the large one can
-/// be downloaded.
+/// Messages with a script, a 64-bit number, invalid UTF-8 or 5 MB of text are shown as plain text,
+/// and the large message can be downloaded.
 fn show_hostile_messages(cluster: &mut WatchedCluster) {
     let script = "<script>alert(1)</script><img src=x onerror=alert(2)>";
     let lines = format!(
@@ -257,8 +258,8 @@ fn show_hostile_messages(cluster: &mut WatchedCluster) {
         .assert_success();
 }
 
-/// A search reads all messages in constant memory. One that stops at its limit resumes without a
-/// gap or a duplicate.
+/// A search reads all messages in constant memory. A search that stops at its limit resumes
+/// without a gap or a duplicate.
 fn search_many_messages(cluster: &mut WatchedCluster) {
     let count = if is_exhaustive() { 10_000_000 } else { 200_000 };
     let commands = format!(
@@ -292,9 +293,11 @@ fn search_many_messages(cluster: &mut WatchedCluster) {
     browser.click("#resume-search");
     browser.wait_for_text("#search-progress", "Reached the end", 30);
     shown += &browser.text_of("#hits tbody");
-    let values = std::collections::BTreeSet::from_iter(
-        shown.split('<').skip(1).map(|rest| rest.split('>').next()),
-    );
+    let values: std::collections::BTreeSet<_> = shown
+        .split('<')
+        .skip(1)
+        .map(|rest| rest.split('>').next())
+        .collect();
     assert_eq!((values.len(), shown.matches('<').count()), (150, 150));
     cluster
         .cli
@@ -302,12 +305,12 @@ fn search_many_messages(cluster: &mut WatchedCluster) {
         .assert_success();
 }
 
-/// A broker is killed, all are stopped, and a host is switched off. The page names each outage, and
-/// clears it afterwards.
-pub fn outages_are_named_and_clear_by_themselves(lab: &mut Lab) {
+/// A broker is killed, all are stopped, and a host is switched off. The page reports each outage,
+/// and clears it afterwards.
+pub fn outages_are_reported_and_clear_after_recovery(lab: &mut Lab) {
     with_watched_cluster(lab, |lab, cluster| {
         lab.on("pi4", "systemctl kill -s KILL kafka-broker");
-        cluster.assert_cause_is_named("killed", "kafka.broker@pi4 is down");
+        cluster.assert_cause_is_reported("killed", "kafka.broker@pi4 is down");
         cluster.wait_until_healthy();
 
         std::thread::scope(|threads| {
@@ -319,7 +322,7 @@ pub fn outages_are_named_and_clear_by_themselves(lab: &mut Lab) {
                 threads.spawn(move || lab.on(host, command));
             }
         });
-        cluster.assert_cause_is_named("all-down", "kafka.broker@pi1 is down");
+        cluster.assert_cause_is_reported("all-down", "kafka.broker@pi1 is down");
         cluster
             .browser
             .wait_for_text("#status", "kafka.broker@pi5 is down", 10);
@@ -337,7 +340,7 @@ pub fn outages_are_named_and_clear_by_themselves(lab: &mut Lab) {
 
         // Without its link the host can't even close its connections.
         lab.run(&["cut", "pi3"]);
-        cluster.assert_cause_is_named("host-off", "Host pi3 does not answer");
+        cluster.assert_cause_is_reported("host-off", "Host pi3 does not answer");
         lab.run(&["kill", "pi3"]);
         cluster.dashboard.wait_for_text("/log-lines", "pi3");
         let late = DashboardProcess::start(&mut cluster.cli.sdtd(&["dashboard"]), "127.0.0.1");
@@ -386,11 +389,11 @@ pub fn an_action_waits_for_confirmation(lab: &mut Lab) {
             browser.wait_for_text("#verdict", result, 180);
         }
 
-        let restarted = Vec::from_iter(
-            lab.unit_start_times()
-                .into_iter()
-                .filter(|(unit, start)| starts[unit] != *start),
-        );
+        let restarted: Vec<_> = lab
+            .unit_start_times()
+            .into_iter()
+            .filter(|(unit, start)| starts[unit] != *start)
+            .collect();
         assert!(
             restarted.len() == 1 && restarted[0].0 == "kafka-broker@pi5",
             "{restarted:?}"

@@ -126,13 +126,13 @@ fn lose_serving_host(lab: &mut Lab, balancer: &HostedDashboard, browser: &mut Br
 
     lab.run(&["cut", "pi1"]);
     let began = Instant::now();
-    let answer = send_request(
+    let response = send_request(
         &balancer.0,
         "GET /",
         &[PASSWORD_HEADER, &format!("Cookie: {cookie}")],
         "",
     );
-    assert_eq!(answer.status, 200);
+    assert_eq!(response.status, 200);
     report_progress(&format!(
         "dashboard: a request for the dead host was answered after {:.1?}",
         began.elapsed()

@@ -56,7 +56,7 @@ fn list_all_managed_files(lab: &Lab) -> Vec<String> {
         .collect()
 }
 
-/// Runs `status` without an inventory, so that it uses the one that was deployed last.
+/// Runs `status` without an inventory, so that it falls back to the last deployed inventory.
 fn assert_roles_and_health(cli: &Cli) {
     let status = cli.run(&["status", "--json"]).assert_success();
     let status: serde_json::Value = serde_json::from_str(&status.stdout).unwrap();

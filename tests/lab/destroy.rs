@@ -9,7 +9,7 @@ use super::clients::{consume_from, produce_to};
 use super::custom_service::assert_nothing_left;
 
 /// After `destroy --keep-data` and a deploy, the messages are still there.
-pub fn data_that_is_kept_returns_with_the_next_deploy(lab: &mut Lab) {
+pub fn redeploy_after_keep_data_preserves_messages(lab: &mut Lab) {
     skip_unless_installed("kcat");
     let cli = Cli::new();
     lab.use_default_cluster(&cli);

@@ -4,18 +4,16 @@
 //! `SDTD_LAB_DRILLS=cut-network,power-off` runs those drills instead of the default ones.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use crate::support::cli::{Cli, RunningCommand, path_str, run_with_timeout};
-use crate::support::harness::is_exhaustive;
-use crate::support::harness::report_progress;
+use crate::support::harness::{is_exhaustive, report_progress, wait_until};
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab};
 use crate::support::load::slack;
 
 /// The drills that run by default. `./test --full` runs all of them.
 const DEFAULT_DRILLS: &str = "kill-leader,pause-short,kill-quorum-leader";
-/// The seconds that the default drills may take, and that all drills may take.
+/// The timeouts in seconds: for the default drills, and for all drills.
 const TIMEOUTS: (u64, u64) = (400, 2400);
 
 /// The host that may get a small disk for the data of its broker.
@@ -134,25 +132,18 @@ fn assert_disk_is_freed_after_kill(lab: &Lab, cli: &Cli, path: &Path) {
     running.wait_until("the disk is full", || free_kib() == 0);
     running.kill();
 
-    wait_until("the disk has free space again", || free_kib() > before / 2);
+    wait_until("the disk has free space again", 150, || {
+        free_kib() > before / 2
+    });
     lab.on(SMALL_DISK_HOST, "! ls -A /var/lib/kafka | grep sdtd-drill");
     let has_leftovers = "test -e /run/sdtd-drill";
-    wait_until("the drill's files are removed", || {
+    wait_until("the drill's files are removed", 150, || {
         lab.try_on(SMALL_DISK_HOST, has_leftovers).code == Some(1)
     });
     let verify = ["verify", path_str(path)];
-    wait_until("the cluster is healthy", || {
+    wait_until("the cluster is healthy", 150, || {
         cli.run(&verify).code == Some(0)
     });
-}
-
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        let late = began.elapsed() > Duration::from_secs(150);
-        assert!(!late, "timed out waiting until: {what}");
-        std::thread::sleep(Duration::from_secs(1));
-    }
 }
 
 /// Deploys the default cluster, with a small separate disk for one broker's data.

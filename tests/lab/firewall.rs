@@ -1,5 +1,5 @@
 //! A firewall between the hosts is detected before anything is installed, and the blocked ports are
-//! named.
+//! reported.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{HOSTS, Lab};
 
 /// Only port 22 is open, as many firewalls are set up.
-pub fn blocked_ports_are_named_before_any_change(lab: &mut Lab) {
+pub fn blocked_ports_are_reported_before_any_change(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let inventory = cli.write_inventory(&Inventory::new().text());

@@ -1,5 +1,5 @@
 //! When a host dies or only its load balancer stops, the floating address moves to another host,
-//! and pages still answer.
+//! and pages are still served.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -63,7 +63,7 @@ fn find_hosts_with_address<'a>(lab: &Lab, hosts: &[&'a str]) -> Vec<&'a str> {
     hosts.iter().filter(has).copied().collect()
 }
 
-/// Waits until only this host has the address, and the load balancer answers there.
+/// Waits until only this host has the address, and the load balancer accepts connections there.
 fn wait_for_address_on(lab: &Lab, host: &str, hosts: &[&str]) {
     let began = Instant::now();
     let endpoint = format!("{ADDRESS}:19090").parse().unwrap();

@@ -26,8 +26,8 @@ fn list_contents(lab: &Lab, host: &str, paths: &str) -> String {
 }
 
 /// Another Kafka and ZooKeeper, an unpacked tarball, and a disk with photos: none is overwritten,
-/// adopted or deleted, and conflicts are named before anything changes.
-pub fn other_installations_are_named_and_left_alone(lab: &mut Lab) {
+/// adopted or deleted, and conflicts are reported before anything changes.
+pub fn other_installations_are_reported_and_left_untouched(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let services = "zookeeper: { servers: 1 }, kafka: { brokers: 1 }";
@@ -87,8 +87,8 @@ pub fn other_installations_are_named_and_left_alone(lab: &mut Lab) {
     lab.run(&["loop", "pi3", "/mnt/usb", "0"]);
 }
 
-/// A second cluster does not take over the first one's hosts. With a prefix and other ports, they
-/// share them.
+/// A second cluster does not take over the first one's hosts. With a prefix and other ports, the
+/// two clusters share the hosts.
 pub fn a_second_cluster_needs_a_prefix(lab: &mut Lab) {
     lab.reset_hosts();
     let before = lab.list_all_paths("pi1");

@@ -1,8 +1,9 @@
 //! Hosts whose disk is too small, or fills up.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::cli::{Cli, CommandOutput, path_str};
+use crate::support::harness::wait_until;
 use crate::support::lab::inventory::{Inventory, TOPIC};
 use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab};
 
@@ -12,9 +13,9 @@ use super::interruptions::start_deploy;
 /// The host whose packages are on a small disk.
 const SMALL_DISK_HOST: &str = "pi5";
 
-/// A disk that is too small is named before anything changes. A disk that fills up during an upload
-/// or while a package is unpacked stops only its own host. No partial package remains, and freeing
-/// space is enough to continue.
+/// A disk that is too small is reported before anything changes. A disk that fills up during an
+/// upload or while a package is unpacked stops only its own host. No partial package remains, and
+/// freeing space is enough to continue.
 pub fn a_full_disk_stops_only_its_own_host(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
@@ -70,7 +71,8 @@ fn deploy_while_disk_fills(lab: &mut Lab, cli: &Cli, mib: u64) -> CommandOutput 
     let mut running = start_deploy(cli, &cli.path("inventory.yaml"));
     let java = "test -e /opt/sdtd/store/java-*";
 
-    // Kafka arrives while Java is unpacked. On a busy machine it would be complete before Java is.
+    // Kafka is uploaded while Java is unpacked. Slow the link down, or on a busy machine the upload
+    // would finish before Java is installed.
     if lab.try_on(SMALL_DISK_HOST, java).code != Some(0) {
         let parts = ["batch-started", "install java", SMALL_DISK_HOST];
         let starts_unpacking = |event: &str| parts.iter().all(|part| event.contains(part));
@@ -112,7 +114,7 @@ pub fn a_broker_recovers_from_a_full_data_disk(lab: &mut Lab) {
     );
     let status = || cli.run(&["status", path]);
     let block = "x".repeat(500_000);
-    wait_until("`status` reports the broker", || {
+    wait_until("`status` reports the broker", 90, || {
         let _ = (0..10).all(|n| try_produce(TOPIC, "pi1", n, &block).status.success());
         status().code == Some(4)
     });
@@ -129,25 +131,14 @@ pub fn a_broker_recovers_from_a_full_data_disk(lab: &mut Lab) {
     let messages: Vec<String> = (0..3).map(|n| format!("meanwhile {n}")).collect();
     for (n, message) in (0..).zip(&messages) {
         let is_acknowledged = || try_produce(TOPIC, "pi1", n, message).status.success();
-        wait_until("the other brokers accept the message", is_acknowledged);
+        wait_until("the other brokers accept the message", 90, is_acknowledged);
     }
 
     lab.on(SMALL_DISK_HOST, &format!("rm {folder}/filler"));
-    wait_until("the broker has recovered", || status().code == Some(0));
+    wait_until("the broker has recovered", 90, || status().code == Some(0));
     cli.assert_up_to_date(&inventory);
     for (n, message) in (0..).zip(&messages) {
         let read = consume_from(TOPIC, SMALL_DISK_HOST, n);
         assert!(read.contains(message), "{message} is not among {read:?}");
-    }
-}
-
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(
-            began.elapsed() < Duration::from_secs(90),
-            "timed out after 90 s waiting until: {what}"
-        );
-        std::thread::sleep(Duration::from_secs(1));
     }
 }

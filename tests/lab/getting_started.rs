@@ -15,7 +15,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The host on which the user works.
 const OPERATOR: &str = "pi6";
 
-pub fn the_page_for_boards_prints_what_it_shows(lab: &mut Lab) {
+pub fn raspberry_pi_guide_output_matches_the_docs(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let mut page = read_page("raspberry-pi.md");
@@ -44,7 +44,7 @@ pub fn the_page_for_boards_prints_what_it_shows(lab: &mut Lab) {
     walk_through(&cli, &format!("{prelude}{after}"), 300);
 }
 
-/// The user's machine has no compiler, no Maven, no Java and no way to the internet.
+/// The user's machine has no compiler, no Maven, no Java and no internet access.
 pub fn a_bare_host_installs_the_release_and_operates_a_cluster(lab: &mut Lab) {
     skip_unless_installed("qemu-aarch64-static");
     let release = build_release();

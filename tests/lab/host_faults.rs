@@ -6,8 +6,8 @@ use crate::support::cli::{Cli, path_str};
 use crate::support::lab::inventory::{Inventory, TOPIC};
 use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab};
 
-/// Another program on a broker's port is named, and nothing is changed.
-pub fn a_port_in_use_is_named_before_any_change(lab: &mut Lab) {
+/// Another program on a broker's port is reported, and nothing is changed.
+pub fn a_port_in_use_is_reported_before_any_change(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let inventory = cli.write_inventory(&Inventory::new().text());
@@ -46,18 +46,18 @@ pub fn a_damaged_package_is_sent_again(lab: &mut Lab) {
         .assert_success();
     let plan: serde_json::Value =
         serde_json::from_str(&std::fs::read_to_string(&saved).unwrap()).unwrap();
-    let sums: Vec<&str> = plan["files"]
+    let checksums: Vec<&str> = plan["files"]
         .as_object()
         .unwrap()
         .keys()
         .map(String::as_str)
         .collect();
-    assert_eq!(sums.len(), 3, "{sums:?}");
+    assert_eq!(checksums.len(), 3, "{checksums:?}");
 
     for (host, size) in [("pi1", "1M"), ("pi3", "200M")] {
-        for sum in &sums {
+        for checksum in &checksums {
             lab.on(host, &format!(
-                "mkdir -p /opt/sdtd/incoming && head -c {size} /dev/zero >/opt/sdtd/incoming/{sum}.part"
+                "mkdir -p /opt/sdtd/incoming && head -c {size} /dev/zero >/opt/sdtd/incoming/{checksum}.part"
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! One host of three is off, and then its card is dead.
+//! One host of three is off, and later is lost with its data, as when its SD card dies.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{Lab, address};
 
 /// The commands that only read, each with its exit code while a host is off.
-const READING_COMMANDS: [(&str, i32); 13] = [
+const READ_ONLY_COMMANDS: [(&str, i32); 13] = [
     ("status", 4),
     ("topics list", 0),
     ("topics describe conversation", 0),
@@ -25,14 +25,14 @@ const READING_COMMANDS: [(&str, i32); 13] = [
     ("history", 0),
 ];
 
-pub fn commands_answer_and_a_dead_card_is_replaced_with_zookeeper(lab: &mut Lab) {
+pub fn zookeeper_cluster_is_usable_with_a_host_off_and_replaces_it(lab: &mut Lab) {
     lose_a_host(
         lab,
         "zookeeper: { servers: [pi1, pi2, pi3] }\n  kafka: { brokers: [pi1, pi2, pi3] }",
     );
 }
 
-pub fn commands_answer_and_a_dead_card_is_replaced_with_kraft(lab: &mut Lab) {
+pub fn kraft_cluster_is_usable_with_a_host_off_and_replaces_it(lab: &mut Lab) {
     lose_a_host(
         lab,
         "kafka: { version: 4.1.1, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }",
@@ -55,7 +55,7 @@ fn lose_a_host(lab: &mut Lab, services: &str) {
         let is_missed = described.contains("no leader, and no replica but on pi1");
         is_missed.then_some(()).ok_or(described)
     });
-    check_reading_commands(&cli);
+    check_read_only_commands(&cli);
     check_writes(&cli);
     check_changes(&cli);
 
@@ -109,12 +109,12 @@ fn create_topics(cli: &Cli) {
     run(cli, "consume safe --group readers").assert_contains(&["kept"]);
 }
 
-fn check_reading_commands(cli: &Cli) {
+fn check_read_only_commands(cli: &Cli) {
     let runs_before = run(cli, "history").stdout.lines().count();
     run(cli, "topics list").assert_contains(&["no writes to 1 partition"]);
     assert_eq!(run(cli, "history").stdout.lines().count(), runs_before);
 
-    for (line, code) in READING_COMMANDS {
+    for (line, code) in READ_ONLY_COMMANDS {
         let output = run(cli, line).assert_code(code);
         assert!(!output.combined().contains("refused"), "{output}");
         report_progress(&format!(
@@ -134,7 +134,7 @@ fn check_writes(cli: &Cli) {
     for partition in 0..3 {
         run(cli, &format!("produce two hello --partition {partition}")).assert_success();
 
-        // Waiting for this time limit would make the test time out.
+        // `produce` must fail fast: waiting for its timeout of 1 h would make the test time out.
         let line = format!("produce conversation new --partition {partition} --timeout 1h");
         let written = run(cli, &line);
         if written.code != Some(0) {
@@ -164,7 +164,7 @@ fn check_changes(cli: &Cli) {
         .assert_success()
         .assert_contains(&["pi1", "not locked"]);
 
-    // These skip the host, and say so by their exit code.
+    // `stop` and `start` skip the unreachable host, and report that with exit code 3.
     run(cli, "stop --only kafka.broker@pi2").assert_code(3);
     run(cli, "start")
         .assert_code(3)
@@ -174,10 +174,14 @@ fn check_changes(cli: &Cli) {
 /// Returns the rest of the last text in backticks that begins with `start`.
 #[track_caller]
 fn quoted_after(output: &CommandOutput, start: &str) -> String {
-    let text = Vec::from_iter(output.combined().split_whitespace()).join(" ");
+    let text = output
+        .combined()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     let mut quoted = text.split('`').skip(1).step_by(2).collect::<Vec<_>>();
     quoted.reverse();
-    let found = quoted.iter().find_map(|one| one.strip_prefix(start));
+    let found = quoted.iter().find_map(|span| span.strip_prefix(start));
     found
         .unwrap_or_else(|| panic!("{output}\nnames no `{start}…`"))
         .to_owned()
@@ -222,8 +226,8 @@ fn replace_by_following_the_messages(cli: &Cli) {
     run(cli, "destroy").assert_success();
 }
 
-/// A cut link on which packets vanish, as behind a router. On the lab's own network, the others
-/// would soon notice that nobody answers their ARP requests, and fail at once.
+/// A cut link on which packets vanish, as behind a router. It pins the host's ARP entry on the
+/// other hosts; otherwise their ARP requests would go unanswered, and connections would fail fast.
 struct DroppedPackets(String);
 
 impl DroppedPackets {

@@ -115,7 +115,7 @@ pub fn ctrl_c_finishes_the_current_step(lab: &mut Lab) {
     lab.mark_intact(DEFAULT_CLUSTER);
 }
 
-/// A short link outage does no harm. A lasting one soon fails only that host, and the next run
+/// A short link outage does no harm. A long outage soon fails only that host, and the next run
 /// uploads only the missing part.
 pub fn an_upload_resumes_after_a_cut_link(lab: &mut Lab) {
     lab.reset_hosts();

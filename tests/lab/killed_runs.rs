@@ -32,8 +32,8 @@ struct ChangeKind {
     services: &'static str,
     /// The commands, which run in a cycle. If empty, a changed setting is deployed instead.
     ///
-    /// Each has the state that other voters must be in when one is stopped. An ensemble that passes
-    /// through two servers must restart both before either can serve.
+    /// Each command comes with the state that the other voters must be in when a voter is stopped.
+    /// An ensemble that passes through two servers must restart both before either can serve.
     commands: &'static [(&'static [&'static str], QuorumExpectation)],
     /// Whether the cycle needs a new cluster to begin again.
     is_irreversible: bool,
@@ -114,7 +114,8 @@ const CHANGE_KINDS: [ChangeKind; 5] = [
     },
     ChangeKind {
         name: "replace",
-        // Each replaced host has both. One without a broker is restored before most kills.
+        // Each replaced host has a ZooKeeper server and a broker. A host without a broker would be
+        // restored before most kill times.
         services: "services:\n  zookeeper: { servers: [pi1, pi2, pi3] }\n  \
                    kafka: { brokers: [pi1, pi2, pi3] }\n",
         commands: &[
@@ -274,11 +275,11 @@ impl TestCluster {
         let mut kill_times = Vec::new();
         for _ in 0..max_kills {
             let at = rng.u64(300..self.kind.latest_kill_ms);
-            match self.start_and_kill(&args, at) {
-                true => kill_times.push(at),
+            if !self.start_and_kill(&args, at) {
                 // The change ended before the kill.
-                false => break,
+                break;
             }
+            kill_times.push(at);
         }
 
         let output = run_with_timeout(&mut self.cli.sdtd(&args), TIMEOUT).assert_success();

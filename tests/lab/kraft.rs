@@ -79,7 +79,7 @@ pub fn a_kraft_cluster_is_rolled_and_survives_a_lost_host(lab: &mut Lab) {
 /// A cut link, like a power cut, closes no connection. So the broker forwards its next request to
 /// the controller that is gone.
 pub fn a_topic_is_changed_after_the_active_controller_has_vanished(lab: &mut Lab) {
-    const ELECTION: Duration = Duration::from_secs(15);
+    const ELECTION_WAIT: Duration = Duration::from_secs(15);
 
     lab.reset_hosts();
     let cli = Cli::new();
@@ -92,7 +92,7 @@ pub fn a_topic_is_changed_after_the_active_controller_has_vanished(lab: &mut Lab
 
     let leader = find_active_controller(&cli, path_str(&path));
     lab.run(&["cut", &leader]);
-    std::thread::sleep(ELECTION);
+    std::thread::sleep(ELECTION_WAIT);
     cli.run(&["topics", "alter", "tries", "--partitions", "2", "--yes"])
         .assert_success();
     cli.run(&["topics", "describe", "tries"])

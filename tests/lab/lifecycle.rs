@@ -25,7 +25,7 @@ struct Stage<'a> {
     args: &'a [&'a str],
     /// The milliseconds that writes may pause on an idle machine.
     pause: u64,
-    /// The state that other voters must be in when one is stopped.
+    /// The state that other voters must be in when a voter is stopped.
     voters: QuorumExpectation,
 }
 

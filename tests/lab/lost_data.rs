@@ -13,7 +13,7 @@ const FOLDERS: [(&str, &str, &str); 2] = [
     ("zookeeper-server", "zookeeper", "/var/lib/zookeeper/server"),
 ];
 
-/// First as if a disk had not been mounted at boot, then as if it had been replaced.
+/// Simulates a data disk that was not mounted at boot, and then one that was replaced.
 pub fn nothing_starts_on_an_empty_data_folder_by_itself(lab: &mut Lab) {
     let cli = Cli::new();
     lab.use_default_cluster(&cli);

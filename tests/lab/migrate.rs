@@ -74,16 +74,16 @@ pub fn kafka_moves_to_kraft_and_back_under_load(lab: &mut Lab) {
     load.finish();
 }
 
-/// A card dies while the migration is interrupted, and another one before it is finalized. Both
-/// hosts are restored, and the migration can still be undone.
-pub fn dead_cards_are_replaced_during_a_migration(lab: &mut Lab) {
+/// One host loses its disk while the migration is interrupted, and another before the migration is
+/// finalized. Both hosts are restored, and the migration can still be undone.
+pub fn hosts_that_lose_their_disk_are_restored_during_a_migration(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let inventory = cli.write_inventory(&Inventory::new().with_services(SERVICES));
     cli.deploy(&inventory).assert_success();
     let run = |line: &str| {
         let words = line.split(' ').chain(["--yes", "--lock-wait", "120"]);
-        run_with_timeout(&mut cli.sdtd(&Vec::from_iter(words)), TIMEOUT).assert_success()
+        run_with_timeout(&mut cli.sdtd(&words.collect::<Vec<_>>()), TIMEOUT).assert_success()
     };
     run("topics create kept --partitions 3");
     cli.run(&["produce", "kept", "before"]).assert_success();

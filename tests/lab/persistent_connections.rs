@@ -47,7 +47,7 @@ pub fn connections_are_reused_between_runs(lab: &mut Lab) {
         assert_eq!(count_logins(lab, host), before + 1, "{host}: logins");
     }
 
-    // Two runs at once: the second makes connections of its own.
+    // Two concurrent runs: the second opens its own connections.
     let first = RunningCommand::start(&mut exec("sleep 3"));
     exec_on_all_hosts(0);
     first.wait(60).assert_success();

@@ -80,7 +80,7 @@ pub fn no_commit_is_lost_through_failover_roll_and_scale(lab: &mut Lab) {
     cli.run(&["verify", path]).assert_success();
 }
 
-/// Waits until the server on a host has a setting: Patroni looks for changes every five seconds.
+/// Waits until the server on a host has a setting: Patroni polls for changes every five seconds.
 fn wait_for_setting(lab: &Lab, host: &str, name: &str, value: &str) {
     let psql = "/opt/postgresql/bin/psql -h /var/lib/sdtd-postgresql/tmp -U postgres";
     let shown = format!("$({psql} -Atc 'show {name}')");
@@ -92,7 +92,7 @@ fn repeat_until(condition: &str) -> String {
     format!("for i in $(seq 600); do ! {condition} || exit 0; sleep 0.2; done; exit 1")
 }
 
-/// A deployed cluster, and what a client needs.
+/// A deployed cluster, and the password that its clients need.
 struct DatabaseCluster<'a> {
     cli: &'a Cli,
     path: &'a str,
@@ -170,7 +170,7 @@ impl DatabaseCluster<'_> {
     /// Runs `event` with the primary's host, while a client writes from a standby's host. Writes
     /// must resume soon, and no acknowledged commit may be lost.
     fn write_during(&self, lab: &mut Lab, what: &str, event: impl FnOnce(&mut Lab, &str)) {
-        // `verify` waits for a synchronous standby, since only that can take over.
+        // `verify` waits for a synchronous standby, since no other standby can be promoted.
         self.cli.run(&["verify", self.path]).assert_success();
         let (primary, host) = self.servers();
 

@@ -15,7 +15,7 @@ pub fn deploy_status_and_scale_work_as_shown(lab: &mut Lab) {
     let (inventory, after_inventory) = inventory.split_once("```").unwrap();
     let inventory = cli.write_inventory(&adapt_to_lab(inventory));
 
-    // A person answers the question that `--yes` answers here.
+    // The README's reader confirms the prompts by hand; here `--yes` does.
     let commands = &blocks(after_inventory)[0].commands;
     let script = format!("sdtd() {{ command sdtd \"$@\" --yes; }}\n{commands}");
     run_with_timeout(&mut cli.shell(&script), 900).assert_success();

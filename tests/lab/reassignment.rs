@@ -13,7 +13,7 @@ use crate::support::load::Load;
 const SERVICES: &str = "services:\n  zookeeper: { servers: 1 }\n  kafka: { brokers: 3 }\n";
 /// A topic with one replica. It is in the inventory only for the first deploy.
 const TOPIC: &str = "topics: { orders: { partitions: 6, replication: 1, config: { retention.ms: -1, retention.bytes: -1 } } }\n";
-/// So slow that the moves outlast the run: 60 MB take more than ten minutes.
+/// A throttle so low that the moves outlast the run: 60 MB take more than ten minutes.
 const LOW_THROTTLE: [&str; 2] = ["--throttle", "30K"];
 /// The seconds after its start by which an interrupted run must have ended.
 const INTERRUPT_TIMEOUT: u64 = 180;
@@ -76,7 +76,7 @@ pub fn a_reassignment_is_cancelled_and_undone(lab: &mut Lab) {
 }
 
 /// Each command that adds replicas is killed, and run again while Kafka still copies them.
-pub fn an_interrupted_rise_of_replicas_still_raises_min_isr(lab: &mut Lab) {
+pub fn an_interrupted_replication_factor_increase_still_raises_min_isr(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let write_inventory = |replicas: u8| {
@@ -122,7 +122,7 @@ pub fn an_interrupted_rise_of_replicas_still_raises_min_isr(lab: &mut Lab) {
     }
     assert_eq!(outcomes, ["2 of 3"; 3]);
 
-    // From now on, the setting is the user's own again.
+    // Once the move is complete, sdtd leaves `min.insync.replicas` to the user again.
     let lowered = "min.insync.replicas=1";
     cli.run(&["topics", "alter", "listed", "--config", lowered, "--yes"])
         .assert_success();

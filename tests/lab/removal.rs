@@ -1,4 +1,4 @@
-//! Services are added to a running cluster, removed again, and brought back to their data.
+//! Services are added to a running cluster, removed again, and redeployed on their kept data.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ const KAFKA: &str = "services:\n  zookeeper: { servers: 3 }\n  kafka: { brokers:
 const POSTGRESQL: &str = "  postgresql: { servers: [pi4, pi5] }\n";
 const HAPROXY: &str = "  haproxy: { on: [pi1, pi2] }\n";
 
-/// A user's own service with a database, as Airflow and Grafana have one.
+/// A user-defined service that keeps its state in PostgreSQL, like Airflow and Grafana.
 const TENANT: &str = "
 title: A program with a database
 needs: [postgresql]
@@ -30,8 +30,8 @@ fn deploy(cli: &Cli, services: &[&str], arguments: &[&str]) -> CommandOutput {
     cli.run(&[&deploy, arguments].concat()).assert_success()
 }
 
-/// Returns the children of a node in ZooKeeper, as `[a, b]`.
-fn list_nodes(lab: &Lab, path: &str) -> String {
+/// Returns the children of a znode, as `[a, b]`.
+fn list_znodes(lab: &Lab, path: &str) -> String {
     let output = lab.on(
         "pi1",
         &format!("/opt/zookeeper/bin/zkCli.sh ls {path} 2>/dev/null"),
@@ -43,7 +43,7 @@ fn list_nodes(lab: &Lab, path: &str) -> String {
         .to_owned()
 }
 
-/// Lists the units, processes, users and paths with a name that matches, of those that sdtd makes.
+/// Lists the units, users and paths that match `pattern`, in the places where sdtd creates them.
 /// The distribution's packages stay installed, as after `destroy`.
 fn list_traces(lab: &Lab, host: &str, pattern: &str) -> Vec<String> {
     let script = format!(
@@ -84,7 +84,7 @@ fn read_status(cli: &Cli, inventory: &Path) -> String {
     cli.run(&["status", path_str(inventory)]).combined()
 }
 
-pub fn postgresql_and_haproxy_come_and_go_while_kafka_loses_nothing(lab: &mut Lab) {
+pub fn postgresql_and_haproxy_are_added_and_removed_under_kafka_load(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     deploy(&cli, &[KAFKA], &[]);
@@ -122,11 +122,11 @@ pub fn postgresql_and_haproxy_come_and_go_while_kafka_loses_nothing(lab: &mut La
         );
     }
 
-    // The routes go with the service.
+    // Removing the service also removes its routes from HAProxy.
     deploy(&cli, &[KAFKA, HAPROXY], &[])
         .assert_contains(&["Remove   postgresql.server on pi4, pi5"]);
     lab.on("pi1", "! grep postgresql /var/lib/sdtd-haproxy/running.cfg");
-    let nodes = list_nodes(lab, "/patroni/lab");
+    let nodes = list_znodes(lab, "/patroni/lab");
     assert!(
         nodes.contains("sync") && !nodes.contains("members"),
         "{nodes}"
@@ -156,7 +156,7 @@ pub fn postgresql_and_haproxy_come_and_go_while_kafka_loses_nothing(lab: &mut La
     assert_eq!(psql(lab, primary, tenants), "0");
 
     deploy(&cli, &[KAFKA], &["--delete-data", "postgresql"]);
-    assert_eq!(list_nodes(lab, "/"), "[kafka, zookeeper]");
+    assert_eq!(list_znodes(lab, "/"), "[kafka, zookeeper]");
     for host in HOSTS {
         assert_eq!(list_traces(lab, host, pattern), [""; 0], "{host}");
     }
@@ -165,8 +165,9 @@ pub fn postgresql_and_haproxy_come_and_go_while_kafka_loses_nothing(lab: &mut La
     assert_eq!(lab.unit_start_times(), starts, "nothing else restarted");
 }
 
-/// HBase has all its data in ZooKeeper and HDFS, and is gone when they are deleted.
-pub fn hbase_finds_its_tables_in_hdfs_again_until_they_are_deleted(lab: &mut Lab) {
+/// HBase keeps all its data in ZooKeeper and HDFS, so `--delete-data` must delete it there, after
+/// HBase itself has been removed.
+pub fn removed_hbase_keeps_its_tables_until_its_data_is_deleted(lab: &mut Lab) {
     const STORES: &str = "services:\n  zookeeper: { servers: [pi1] }\n  \
         hdfs: { namenodes: [pi2], datanodes: [pi3] }\n";
     const HBASE: &str = "  hbase: { masters: [pi4], regionservers: [pi5] }\n";
@@ -199,11 +200,12 @@ pub fn hbase_finds_its_tables_in_hdfs_again_until_they_are_deleted(lab: &mut Lab
     deploy(&cli, &[STORES], &[]);
     deploy(&cli, &[STORES], &["--delete-data", "hbase"]).assert_contains(&["/hbase in hdfs"]);
     assert!(!hdfs(lab, "-ls /").contains("/hbase"));
-    assert_eq!(list_nodes(lab, "/"), "[zookeeper]");
+    assert_eq!(list_znodes(lab, "/"), "[zookeeper]");
 }
 
-/// With security, ACLs let only Kafka delete its nodes. A new Kafka would not start on the old ones.
-pub fn a_secured_kafka_is_deleted_with_its_nodes_and_begins_anew(lab: &mut Lab) {
+/// With security, ACLs let only Kafka delete its znodes. A new Kafka cluster would not start on the
+/// old znodes.
+pub fn deleting_a_secured_kafka_removes_its_znodes(lab: &mut Lab) {
     const ZOOKEEPER: &str = "security: on\nservices:\n  zookeeper: { servers: [pi1] }\n";
     const BROKER: &str = "  kafka: { brokers: [pi2] }\n";
     let read_id = |lab: &Lab| {

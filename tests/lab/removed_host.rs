@@ -5,8 +5,8 @@ use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
 use crate::support::load::Load;
 
-/// The other hosts' records still name it. While it is unreachable, nothing changes. Otherwise its
-/// instances are drained under load, and nothing of sdtd remains on it.
+/// The other hosts' records still list the removed host. While it is unreachable, nothing changes.
+/// Otherwise its instances are drained under load, and nothing of sdtd remains on it.
 pub fn a_host_that_left_the_inventory_is_drained(lab: &mut Lab) {
     let cli = Cli::new();
     lab.use_default_cluster(&cli);

@@ -83,7 +83,7 @@ pub fn boot_with_empty_disk(lab: &mut Lab, host: &str) {
     );
 }
 
-/// A broker that had a partition's only replica is not started empty. sdtd names the data at risk,
+/// A broker that had a partition's only replica is not started empty. sdtd lists the data at risk,
 /// and changes nothing.
 fn assert_only_replica_is_protected(lab: &mut Lab, cli: &Cli, path: &str) {
     let topic = ["topics", "create", "single", path, "--yes"];

@@ -15,7 +15,7 @@ const SERVICES: &str = "services:
   zookeeper: { servers: [pi1, pi2, pi3] }   # three
   kafka: { brokers: [pi1, pi2, pi3, pi4] }
 ";
-/// The same with KRaft controllers.
+/// Like [`SERVICES`], but with KRaft controllers instead of ZooKeeper.
 const KRAFT_SERVICES: &str = "services:
   kafka: { version: 4.1.1, mode: kraft, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3, pi4] }
 ";

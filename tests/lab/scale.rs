@@ -22,7 +22,7 @@ pub fn a_cluster_grows_and_shrinks_under_load(lab: &mut Lab) {
     grow_and_shrink(lab);
 }
 
-/// Goes back to one server afterwards; with `./test --full`, through five and three.
+/// Grows the ensemble and shrinks it back to one server; with `./test --full`, via five and three.
 pub fn zookeeper_shrinks_to_one_server_under_load(lab: &mut Lab) {
     let (cli, inventory) = grow_and_shrink(lab);
     let full = is_exhaustive();
@@ -36,7 +36,7 @@ pub fn zookeeper_shrinks_to_one_server_under_load(lab: &mut Lab) {
     }
 }
 
-/// Both commands begin before the scale, so their inventory lacks the broker and its host.
+/// `produce` and `consume` start before the scale-out, so their inventory lacks the new broker.
 pub fn produce_and_consume_find_a_new_broker(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
@@ -49,7 +49,7 @@ pub fn produce_and_consume_find_a_new_broker(lab: &mut Lab) {
     let consumer = RunningCommand::start(&mut cli.sdtd(&consume));
     let mut producer = RunningCommand::start(cli.sdtd(&["produce", "notes"]).stdin(Stdio::piped()));
     let mut input = producer.take_stdin();
-    // So long that each goes to the next partition.
+    // The messages are so large that the producer switches to the next partition after each.
     let line = format!("{}\n", "x".repeat(20_000));
     input.write_all(line.as_bytes()).unwrap();
     producer.wait_until("a message is read", || !consumer.stdout_so_far().is_empty());

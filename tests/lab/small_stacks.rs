@@ -7,7 +7,7 @@ use crate::support::dashboard::{send_request, wait_for};
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{Lab, address, grafana};
 
-use super::connect::{psql_command, wait_for_answer};
+use super::connect::{psql_command, wait_for_query_result};
 
 const KAFKA: &str = "  kafka: { mode: kraft, combined: true, brokers: [pi1] }\n";
 const TOPICS: &str = "topics: { numbers: {}, copies: {} }\n";
@@ -36,7 +36,7 @@ pub fn kafka_spark_and_postgresql_share_a_host_and_postgresql_grows(lab: &mut La
     cli.write_inventory(&grown.replace("services:\n", "services:\n  zookeeper: {}\n"));
     cli.deploy(&inventory).assert_success();
     cli.assert_up_to_date(&inventory);
-    wait_for_answer(lab, "pi2", "select count(*) from notes", "1000");
+    wait_for_query_result(lab, "pi2", "select count(*) from notes", "1000");
     assert_copied(&cli, "3");
 
     lab.on(
@@ -44,7 +44,7 @@ pub fn kafka_spark_and_postgresql_share_a_host_and_postgresql_grows(lab: &mut La
         "systemctl kill -s KILL postgresql-server; systemctl stop postgresql-server",
     );
     let state = "select pg_is_in_recovery(), count(*) from notes";
-    wait_for_answer(lab, "pi2", state, "f|1000");
+    wait_for_query_result(lab, "pi2", state, "f|1000");
 }
 
 pub fn flink_and_grafana_need_no_other_service(lab: &mut Lab) {
@@ -75,7 +75,7 @@ pub fn flink_and_grafana_need_no_other_service(lab: &mut Lab) {
     );
     cli.deploy(&inventory).assert_success();
     assert_copied(&cli, "4");
-    // Each start went on from the checkpoint, and none from the first message.
+    // Each start resumed from the checkpoint, and none from the first message.
     let copies = cli.run(&["consume", "copies"]).stdout;
     assert_eq!(copies, "1,v1\n2,v1\n3,v1\n4,v2\n");
 
@@ -86,7 +86,8 @@ pub fn flink_and_grafana_need_no_other_service(lab: &mut Lab) {
         .assert_contains(&["can't read the checkpoints"]);
 }
 
-/// Deploys to `pi1` with 4 GB. The plan must say that the `single` services can fail.
+/// Deploys to `pi1` with 4 GB. The plan must warn that the `single` services are not highly
+/// available.
 fn deploy_to_one_host(lab: &mut Lab, cli: &Cli, services: &str, single: &[&str]) -> PathBuf {
     lab.run(&["memory", "pi1", "4096"]);
     let text = Inventory::new().with_services(&format!("services:\n{services}"));
@@ -101,7 +102,7 @@ fn deploy_to_one_host(lab: &mut Lab, cli: &Cli, services: &str, single: &[&str])
     inventory
 }
 
-/// The job must go on by itself, without a deploy.
+/// Cuts the power, after which the job must resume by itself, without a deploy.
 fn assert_job_outlives_a_power_cut(lab: &mut Lab, cli: &Cli) {
     assert_copied(cli, "1");
     // Kafka flushes within three seconds. A lost message would be another test's subject.

@@ -24,7 +24,7 @@ fn write_pulse_inventory(cli: &Cli, user: &str) {
 
 /// Runs a script on a terminal, with the service `pulse` in the catalog.
 #[track_caller]
-fn type_in(cli: &Cli, script: &str, answers: &[&str]) -> CommandOutput {
+fn run_in_terminal(cli: &Cli, script: &str, answers: &[&str]) -> CommandOutput {
     let folder = services_folder();
     let script = format!("export SDTD_TEMPLATES={}; {script}", folder.display());
     with_sudo_answers(cli, &script, answers)
@@ -40,7 +40,7 @@ fn run_unattended(cli: &Cli, arguments: &[&str], password: &str) -> CommandOutpu
     run_with_timeout(&mut command, 300)
 }
 
-/// Returns how many wrong passwords each host has got so far.
+/// Returns the number of authentication failures in each host's journal.
 fn count_wrong_passwords(lab: &Lab) -> [usize; 5] {
     HOSTS.map(|host| {
         let journal = lab.on(host, "journalctl --sync; journalctl -q -o cat");
@@ -49,7 +49,7 @@ fn count_wrong_passwords(lab: &Lab) -> [usize; 5] {
 }
 
 fn give_other_password(lab: &Lab, host: &str) {
-    // Backwards, since sudo logs this command, and the log is searched for the password.
+    // Send the password reversed, since sudo logs this command and the log is searched for leaks.
     let line: String = format!("pw:{OTHER_PASSWORD}").chars().rev().collect();
     lab.on(host, &format!("rev <<'END' | chpasswd\n{line}\nEND"));
 }
@@ -89,12 +89,12 @@ fn check_prompts_and_errors(lab: &Lab) {
         .assert_contains(&["pi2: sudo did not accept the password of pw"]);
     assert_eq!(count_wrong_passwords(lab), [0, 1, 0, 0, 0]);
 
-    type_in(&cli, "sdtd plan; echo code $?; stty -a", &["la\x03"])
+    run_in_terminal(&cli, "sdtd plan; echo code $?; stty -a", &["la\x03"])
         .assert_contains(&["code 130", " echo "]);
 
     // The prompt needs neither the standard input nor the output.
     let script = "echo | sdtd deploy --yes 2>&1 | cat";
-    let output = type_in(&cli, script, &["not-it\n", "lab\n", &other]).assert_contains(&[
+    let output = run_in_terminal(&cli, script, &["not-it\n", "lab\n", &other]).assert_contains(&[
         "sudo password for pw on pi2, pi3, pi4, pi5: ",
         "pi2 did not accept that password",
         "sudo password for pw on pi4: ",
@@ -103,7 +103,7 @@ fn check_prompts_and_errors(lab: &Lab) {
     assert!(!output.combined().contains("not-it"), "{output}");
     assert_eq!(count_wrong_passwords(lab), [0, 2, 0, 1, 0]);
 
-    type_in(
+    run_in_terminal(
         &cli,
         "sdtd secret --store-sudo-password",
         &["lab\n", &other],
@@ -111,19 +111,19 @@ fn check_prompts_and_errors(lab: &Lab) {
     .assert_success()
     .assert_contains(&["password of 4 hosts is stored"]);
     let script = "sdtd status && sdtd plan --check && sdtd check --apply";
-    type_in(&cli, script, &[]).assert_success();
-    // Its exit code depends on how busy and full the lab's machine is.
+    run_in_terminal(&cli, script, &[]).assert_success();
+    // The exit code of `watch` depends on how busy and full the lab's machine is.
     run_unattended(&cli, &watch, "").assert_contains(&["over: Host pi2 refuses"]);
-    type_in(&cli, "sdtd status --ask-sudo-password", &["lab\n", &other])
+    run_in_terminal(&cli, "sdtd status --ask-sudo-password", &["lab\n", &other])
         .assert_success()
         .assert_contains(&["tick"]);
 
     std::fs::remove_file(cli.path("lab.secrets.yaml")).unwrap();
-    type_in(&cli, "sdtd check --apply --yes", &["lab\n", &other])
+    run_in_terminal(&cli, "sdtd check --apply --yes", &["lab\n", &other])
         .assert_success()
         .assert_contains(&["+ pw ALL=(ALL) NOPASSWD: ALL"]);
     let script = "sdtd status && sdtd destroy --yes && sdtd check";
-    type_in(&cli, script, &[]).assert_success();
+    run_in_terminal(&cli, script, &[]).assert_success();
 
     write_pulse_inventory(&cli, "nosudo");
     lab.on("pi1", "echo nosudo:lab | chpasswd");
@@ -133,12 +133,12 @@ fn check_prompts_and_errors(lab: &Lab) {
         .assert_contains(&["pi1: sudo was denied", "pi2: sudo was denied"]);
 }
 
-pub fn each_command_asks_once_and_none_once_the_password_is_stored(lab: &mut Lab) {
+pub fn commands_prompt_once_until_the_password_is_stored(lab: &mut Lab) {
     lab.reset_hosts();
     operate_kafka_with_a_password(lab);
 }
 
-/// Ubuntu has these since 25.10.
+/// Ubuntu ships sudo-rs and the Rust coreutils since 25.10.
 pub fn prompts_and_errors_are_the_same_with_sudo_rs(lab: &mut Lab) {
     use_rust_tools(lab);
     check_prompts_and_errors(lab);
@@ -167,8 +167,8 @@ fn operate_kafka_with_a_password(lab: &Lab) {
         give_other_password(lab, host);
     }
     let password = format!("{OTHER_PASSWORD}\n");
-    let ask_once = |script: &str| type_in(&cli, script, &[&password]).assert_success();
-    let ask_never = |script: &str| type_in(&cli, script, &[]).assert_success();
+    let ask_once = |script: &str| run_in_terminal(&cli, script, &[&password]).assert_success();
+    let ask_never = |script: &str| run_in_terminal(&cli, script, &[]).assert_success();
 
     let hosts = HOSTS
         .map(|host| format!("{host}={}", address(host)))
@@ -206,7 +206,7 @@ fn operate_kafka_with_a_password(lab: &Lab) {
         "sdtd status && sdtd plan --check && {{ {watch}; }}"
     ));
     start_dashboard_action(&cli);
-    a_topic_waits_for_the_lock(lab, &cli);
+    assert_topic_change_respects_the_lock(lab, &cli);
     assert_eq!(count_wrong_passwords(lab), [0; 5]);
 }
 
@@ -223,7 +223,7 @@ fn assert_password_is_nowhere(lab: &Lab, cli: &Cli) {
     }
 }
 
-/// An action gets as far as its plan, for which it needs root.
+/// Checks that a dashboard action reaches its confirmation prompt, since planning needs root.
 fn start_dashboard_action(cli: &Cli) {
     let dashboard = DashboardProcess::start(&mut cli.sdtd(&["dashboard"]), "127.0.0.1");
     dashboard.wait_for_text("/actions", "kafka.broker@pi1");
@@ -232,8 +232,8 @@ fn start_dashboard_action(cli: &Cli) {
     dashboard.wait_for_text("/actions", "name=\"question\"");
 }
 
-/// A command without root's rights can't take the lock, but it respects it.
-fn a_topic_waits_for_the_lock(lab: &Lab, cli: &Cli) {
+/// A command that runs without root can't take the cluster lock, but still fails while it is held.
+fn assert_topic_change_respects_the_lock(lab: &Lab, cli: &Cli) {
     let command = ["restart", "--only", "kafka", "--yes"];
     let mut holder = RunningCommand::start(&mut cli.sdtd(&command));
     holder.wait_until("the cluster is locked", || {

@@ -7,7 +7,7 @@ use crate::support::cli::{Cli, path_str};
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab, address, known_hosts, ssh_config};
 
-/// Hosts that are off or cut off are named quickly, and without a majority nothing changes.
+/// Hosts that are off or cut off are reported quickly, and without a majority nothing changes.
 pub fn nothing_changes_without_a_majority_of_hosts(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();

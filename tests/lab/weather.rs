@@ -12,7 +12,7 @@ use crate::support::harness::report_progress;
 use crate::support::lab::{HOSTS, Lab, address, grafana, ssh_config};
 
 /// The longest that one command may take, in seconds.
-const TIME_LIMIT: u64 = 3600;
+const COMMAND_TIMEOUT: u64 = 3600;
 /// How long a killed host stays off: long enough for every failover to end.
 const OUTAGE: Duration = Duration::from_secs(75);
 
@@ -58,7 +58,7 @@ fn copy_example(cli: &Cli) {
 /// Runs an sdtd command, which must succeed, and reports how long it took.
 fn run_sdtd(cli: &Cli, arguments: &str) {
     let command = format!("sdtd {arguments} --yes --patience 4");
-    let output = run_with_timeout(&mut cli.shell(&command), TIME_LIMIT).assert_success();
+    let output = run_with_timeout(&mut cli.shell(&command), COMMAND_TIMEOUT).assert_success();
     report_progress(&format!(
         "weather: {arguments}: {} s",
         output.took.as_secs()
@@ -77,7 +77,8 @@ fn check_command(cli: &Cli, arguments: &[&str]) -> Command {
 
 /// Runs `check.py`, which must succeed, and shows its figures.
 fn run_check(cli: &Cli, arguments: &[&str]) -> CommandOutput {
-    let output = run_with_timeout(&mut check_command(cli, arguments), TIME_LIMIT).assert_success();
+    let output =
+        run_with_timeout(&mut check_command(cli, arguments), COMMAND_TIMEOUT).assert_success();
     report_progress(&format!("weather:\n{}", output.stdout));
     output
 }
@@ -105,7 +106,7 @@ fn kill_under_load(lab: &mut Lab, cli: &Cli, host: &str) {
     }
 
     watcher.interrupt();
-    let watched = watcher.wait(TIME_LIMIT).assert_success();
+    let watched = watcher.wait(COMMAND_TIMEOUT).assert_success();
     report_progress(&format!("weather: {host} was killed:\n{}", watched.stdout));
 }
 

@@ -14,7 +14,7 @@ use super::{DestroyOnDrop, address, cluster_index, read_pid_files};
 
 const SECRET: &str = "a-secret-of-the-test";
 
-/// Answers each request with its version and the length of its secret.
+/// An HTTP server that responds with its version and the length of its secret.
 const SERVER: &str = r#"
 import http.server, os
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -54,28 +54,28 @@ impl AppCluster {
         ))
     }
 
-    /// Returns the body of the answer through the first host's load balancer, or the whole answer
-    /// unless it is 200.
+    /// Sends a GET through the first host's load balancer. Returns the body if the status is 200,
+    /// and otherwise the whole response.
     fn get(&self, path: &str) -> String {
         let mut stream = TcpStream::connect((self.hosts[0].as_str(), 8080)).unwrap();
-        let mut answer = String::new();
+        let mut response = String::new();
         write!(stream, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
-        stream.read_to_string(&mut answer).unwrap();
-        match answer.split_once("\r\n\r\n") {
+        stream.read_to_string(&mut response).unwrap();
+        match response.split_once("\r\n\r\n") {
             Some((head, body)) if head.contains(" 200 OK") => body.to_owned(),
-            _ => answer,
+            _ => response,
         }
     }
 
     /// Deploys while polling the app. Returns the deploy's output and the distinct responses.
     fn deploy_under_load(&self) -> (CommandOutput, BTreeSet<String>) {
         let mut deploy = RunningCommand::start(&mut self.cli.sdtd(&["deploy", "--yes"]));
-        let mut answers = BTreeSet::new();
+        let mut responses = BTreeSet::new();
         while !deploy.has_exited() {
-            answers.insert(self.get("/api/version"));
+            responses.insert(self.get("/api/version"));
             std::thread::sleep(Duration::from_millis(100));
         }
-        (deploy.wait(10), answers)
+        (deploy.wait(10), responses)
     }
 
     /// Returns a file that an app wrote to `$APP_DATA` on a host; empty if there is none.
@@ -119,24 +119,27 @@ pub fn an_app_is_updated_rolled_back_and_removed_while_it_serves() {
     cli.assert_up_to_date(&inventory);
 
     cli.write("code/main.py", &SERVER.replace("VERSION", "second"));
-    let (updated, answers) = site.deploy_under_load();
+    let (updated, responses) = site.deploy_under_load();
     updated.assert_success();
-    assert_eq!(Vec::from_iter(answers), ["first 20", "second 20"]);
+    assert_eq!(
+        responses.into_iter().collect::<Vec<_>>(),
+        ["first 20", "second 20"]
+    );
 
     let untouched = read_pid_files(cli)["api-app@n2"].clone();
     cli.write("code/main.py", "def start():\n    return 1 / 0\nstart()\n");
-    let (failed, answers) = site.deploy_under_load();
+    let (failed, responses) = site.deploy_under_load();
     failed.assert_code(1).assert_contains(&[
         "SDTD-RUN-02",
         "line 2, in start",
         "ZeroDivisionError",
         "the earlier version runs again",
     ]);
-    assert_eq!(Vec::from_iter(answers), ["second 20"]);
+    assert_eq!(responses.into_iter().collect::<Vec<_>>(), ["second 20"]);
     assert_eq!(read_pid_files(cli)["api-app@n2"], untouched);
     cli.run(&["status", path_str(&inventory)]).assert_success();
 
-    // The load balancer checks the new path, so it must go back too.
+    // The load balancer checks the new health path, so its configuration must be rolled back too.
     cli.write("code/main.py", &SERVER.replace("VERSION", "second"));
     site.write_inventory(&apps.replace("health: /up", "health: /missing"));
     let failed = cli.run(&["deploy", "--yes"]).assert_code(1);

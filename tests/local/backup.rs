@@ -43,7 +43,7 @@ fn run_clients(cli: &Cli, action: &str, host: &str, address: &str) -> String {
 }
 
 /// PostgreSQL refuses to run as root, so its own user must be able to enter the home.
-pub(super) fn let_others_enter(cli: &Cli) {
+pub(super) fn make_home_traversable(cli: &Cli) {
     skip_unless_root("to install packages");
     std::fs::set_permissions(cli.path(""), Permissions::from_mode(0o755)).unwrap();
     let home = cli.path("");
@@ -56,7 +56,7 @@ pub(super) fn let_others_enter(cli: &Cli) {
 }
 
 /// Returns the lines of `clients.sh show` that stay true however old a backup is.
-fn lasting_lines(shown: &str) -> String {
+fn time_independent_lines(shown: &str) -> String {
     let lines = shown.split_inclusive('\n');
     lines
         .filter(|line| !line.starts_with("expires: "))
@@ -74,16 +74,16 @@ fn keep_backup_of_new_release(cli: &Cli, shown: &str) {
     if !folder.exists() {
         let copy = format!("mkdir -p '{0}' && cp -R saved '{0}'", path_str(&folder));
         run_with_timeout(&mut cli.shell(&copy), 60).assert_success();
-        std::fs::write(folder.join("content.txt"), lasting_lines(shown)).unwrap();
+        std::fs::write(folder.join("content.txt"), time_independent_lines(shown)).unwrap();
     }
 }
 
-/// Records with an expiry date are not compared. The point in InfluxDB's policy `week` was moved back
-/// a year in the backup of 1.0, so that it restores the same on any day.
+/// Records with an expiry date are not compared. The point in InfluxDB's policy `week` was moved
+/// back a year in the backup of 1.0, so that it restores the same on any day.
 pub fn the_backups_of_all_releases_are_restored() {
     for release in std::fs::read_dir(project_path("tests/fixtures/backups")).unwrap() {
         let (release, cli) = (release.unwrap().path(), Cli::new());
-        let_others_enter(&cli);
+        make_home_traversable(&cli);
         let address = host_address(&cli, 1);
         let _cluster = deploy_stores(&cli, "new", &address);
 
@@ -92,7 +92,7 @@ pub fn the_backups_of_all_releases_are_restored() {
         run_with_timeout(&mut restore, 600).assert_success();
 
         assert_eq!(
-            lasting_lines(&run_clients(&cli, "show", "new", &address)),
+            time_independent_lines(&run_clients(&cli, "show", "new", &address)),
             std::fs::read_to_string(release.join("content.txt")).unwrap()
         );
     }
@@ -100,7 +100,7 @@ pub fn the_backups_of_all_releases_are_restored() {
 
 pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     let cli = Cli::new();
-    let_others_enter(&cli);
+    make_home_traversable(&cli);
 
     let (old, new) = (host_address(&cli, 1), host_address(&cli, 2));
     let first_cluster = deploy_stores(&cli, "old", &old);
@@ -132,7 +132,7 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     super::assert_no_stray_configuration(&cli);
 }
 
-pub fn an_hdfs_backup_restores_the_snapshot_setting_and_names_a_vanished_file() {
+pub fn an_hdfs_backup_restores_the_snapshot_setting_and_reports_a_deleted_file() {
     let cli = Cli::new();
     let inventory = cli.write_inventory(&format!(
         "cluster: tried\nhosts: {{ n1: {{ connection: local, address: {} }} }}\n\
@@ -150,7 +150,7 @@ pub fn an_hdfs_backup_restores_the_snapshot_setting_and_names_a_vanished_file() 
     )
     .assert_success();
 
-    // HDFS refuses nested snapshottable directories, so this fails if the root has stayed one.
+    // HDFS refuses nested snapshottable directories, so this fails if `/` was left snapshottable.
     cli.run(&["backup", "--to", "saved"]).assert_success();
     shell("hdfs dfsadmin -allowSnapshot /own").assert_success();
 

@@ -63,7 +63,7 @@ fn kill_broker_under_load(services: &str) {
     assert!(found.acked > 1000, "{}", found.acked);
     assert!(found.healed_ms.is_some());
 
-    // The same as a drill. It must restart the broker itself, since local hosts have no systemd.
+    // The same fault as a drill, which must restart the broker itself: local hosts have no systemd.
     let inventory = cli.path("drill-inventory.yaml");
     cli.run(&["drill", "run", "kill-leader", path_str(&inventory)])
         .assert_success()

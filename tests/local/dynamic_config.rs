@@ -9,11 +9,11 @@ use super::{
     run_tool, write_inventory,
 };
 
-pub fn brokers_take_settings_without_a_restart() {
+pub fn dynamic_settings_apply_without_a_restart() {
     change_settings_without_restart(&CURRENT_VERSIONS);
 }
 
-pub fn brokers_of_other_versions_take_settings_without_a_restart() {
+pub fn dynamic_settings_apply_without_a_restart_in_other_versions() {
     OTHER_VERSIONS
         .iter()
         .for_each(change_settings_without_restart);
@@ -71,7 +71,7 @@ fn override_settings_by_hand(brokers: &Brokers<'_>) {
         run_tool(brokers.cli, &line);
     };
     set_overrides("num.io.threads=11,background.threads=5");
-    // With KRaft, the controller answers before the broker has the change.
+    // With KRaft, the controller responds before the broker has the change.
     wait_for("the broker has the overrides", 60, || {
         let overrides = brokers.read_overrides(2);
         let has_them = overrides.contains("num.io.threads=11");

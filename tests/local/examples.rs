@@ -1,4 +1,5 @@
-//! Runs the walk-throughs of `examples/` and of "Getting started" as written, and checks their output.
+//! Runs the walk-throughs of `examples/` and of "Getting started" as written, and checks their
+//! output.
 
 use crate::support::cli::Cli;
 use crate::support::golden::project_path;
@@ -7,7 +8,7 @@ use crate::support::pages::walk_through;
 
 use super::{DestroyOnDrop, address};
 
-pub fn the_tp3_example_prints_what_its_page_shows() {
+pub fn tp3_example_output_matches_its_readme() {
     let cli = Cli::new();
     let page = std::fs::read_to_string(project_path("examples/tp3/README.md")).unwrap();
     // Another address than usual, since a person's own cluster may be running.
@@ -18,7 +19,7 @@ pub fn the_tp3_example_prints_what_its_page_shows() {
     walk_through(&cli, &page, 500);
 }
 
-pub fn the_page_for_one_machine_prints_what_it_shows() {
+pub fn one_machine_guide_output_matches_the_docs() {
     let cli = Cli::new();
     let page = project_path("docs/getting-started/one-machine.md");
     let mut edit = "cd local\nsdtd() { command sdtd \"$@\" --yes; }\n".to_owned();

@@ -81,16 +81,16 @@ impl BalancedCluster {
     }
 
     /// Sends a request through a host's load balancer on a new connection, and returns the backend
-    /// that answered.
+    /// that responded.
     fn try_request(&self, host: usize, port: u16, cookie: &str) -> Result<String, String> {
         let began = Instant::now();
         let address = format!("{}:{port}", self.hosts[host]);
-        let answer = get(&address, "/", cookie);
-        let answer = answer.map_err(|error| error.to_string())?;
-        if began.elapsed() > REQUEST_TIMEOUT || !answer.starts_with("HTTP/1.0 200") {
-            return Err(format!("after {:?}: {answer}", began.elapsed()));
+        let response = get(&address, "/", cookie);
+        let response = response.map_err(|error| error.to_string())?;
+        if began.elapsed() > REQUEST_TIMEOUT || !response.starts_with("HTTP/1.0 200") {
+            return Err(format!("after {:?}: {response}", began.elapsed()));
         }
-        let backend = answer.split("hello from ").nth(1).unwrap_or_default();
+        let backend = response.split("hello from ").nth(1).unwrap_or_default();
         Ok(backend.chars().take(2).collect())
     }
 
@@ -114,9 +114,9 @@ fn get(address: &str, path: &str, cookie: &str) -> std::io::Result<String> {
     stream.set_read_timeout(Some(2 * REQUEST_TIMEOUT))?;
     let request = format!("GET {path} HTTP/1.0\r\nCookie: sdtd-lamp-page={cookie}\r\n\r\n");
     stream.write_all(request.as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }
 
 /// Polls all endpoints while `action` runs. Returns the errors, and the number of good responses.
@@ -160,11 +160,11 @@ pub fn zeppelin_has_one_active_server_and_fails_over() {
     let version = |host: usize| {
         let address = format!("{}:8090", balanced.hosts[host]);
         let began = Instant::now();
-        let answer = get(&address, "/api/version", "").unwrap();
+        let response = get(&address, "/api/version", "").unwrap();
         assert!(began.elapsed() < REQUEST_TIMEOUT, "{:?}", began.elapsed());
         assert!(
-            answer.contains(" 200 OK") && answer.contains("0.9.0"),
-            "{answer}"
+            response.contains(" 200 OK") && response.contains("0.9.0"),
+            "{response}"
         );
     };
 

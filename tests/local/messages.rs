@@ -19,7 +19,8 @@ pub struct ClusterShell<'a> {
 impl<'a> ClusterShell<'a> {
     pub fn new(cli: &'a Cli, inventory: &Path) -> Self {
         let env = cli.path("local/tried/n1/env.sh");
-        // With `rdkafka`, cargo's library path would give kcat our librdkafka, which lacks most codecs.
+        // With `rdkafka`, cargo's library path would give kcat our librdkafka, which lacks most
+        // codecs.
         let prelude = format!(
             "unset LD_LIBRARY_PATH; . '{}'; B={}:9092",
             env.display(),
@@ -116,10 +117,11 @@ pub fn produce_consume_and_groups_agree_with_other_clients() {
     refuse_bad_input(&shell);
     follow_and_watch(&shell);
     run_benchmarks(&shell);
-    answer_without_two_brokers(&shell);
+    run_commands_without_two_brokers(&shell);
 }
 
-/// Each client continues where another stopped, and they share partitions whoever leads the group.
+/// Each client resumes from the offsets that another has committed, and the clients share the
+/// partitions, whichever of them is the group leader.
 pub fn share_groups_with_other_clients(shell: &ClusterShell<'_>) {
     shell.output("sdtd topics create numbers --partitions 3 --yes; seq 30 | sed 's/.*/&:&/' >keyed; sdtd produce numbers --key-separator : --compress --file keyed");
     let mut read = shell.run_for_numbers("sdtd consume numbers --group relay -n 10");
@@ -128,7 +130,7 @@ pub fn share_groups_with_other_clients(shell: &ClusterShell<'_>) {
     )));
     read.extend(shell.run_for_numbers("sdtd consume numbers --group relay"));
     read.sort_unstable();
-    assert_eq!(read, Vec::from_iter(1..=30));
+    assert_eq!(read, (1..=30).collect::<Vec<_>>());
 
     shell.output("sdtd groups reset relay --by -2 --yes");
     assert_eq!(shell.run_for_numbers("kafka-consumer-groups.sh --bootstrap-server $B --describe --group relay | awk '/numbers/ { print $6 }'"), [2, 2, 2]);
@@ -167,7 +169,7 @@ pub fn share_groups_with_other_clients(shell: &ClusterShell<'_>) {
     shell.run("sdtd groups delete relay --yes").assert_code(6);
     assert_eq!(shell.describe_group("relay")["lag"], 0);
 
-    // Another client becomes the leader, and assigns a partition to ours.
+    // Another client becomes the leader, and assigns a partition to sdtd's consumer.
     stop(members.remove(0)).assert_success();
     members.push(shell.start(ours));
     members[2].wait_until("the member has its partitions", || {
@@ -388,8 +390,8 @@ impl Drop for FrozenProcess {
 }
 
 /// A producer survives a killed broker without loss or duplicates. With a second broker frozen, all
-/// commands still end.
-fn answer_without_two_brokers(shell: &ClusterShell<'_>) {
+/// commands still terminate.
+fn run_commands_without_two_brokers(shell: &ClusterShell<'_>) {
     shell.output("sdtd topics create single --partitions 3 --replication 1 --yes; sdtd produce single --key-separator : <keyed
         sdtd topics create failover --partitions 3 --yes; seq 5000 | sed 's/.*/&:&/' >many");
     let [killed, frozen] = ["n2", "n1"].map(|host| {
@@ -409,7 +411,7 @@ fn answer_without_two_brokers(shell: &ClusterShell<'_>) {
     producer.wait(120).assert_success();
     assert_eq!(
         shell.run_for_numbers("sdtd consume failover --timeout 60s"),
-        Vec::from_iter(1..=5000)
+        (1..=5000).collect::<Vec<_>>()
     );
 
     let frozen = FrozenProcess(frozen);

@@ -12,7 +12,7 @@ use crate::support::pages::blocks;
 
 use super::{DestroyOnDrop, address};
 
-/// Stands in for the build, which has been done: it provides the binary under test.
+/// Returns a fake `cargo` that builds nothing, and links the binary under test into `target/`.
 fn stand_in_for_cargo() -> String {
     let program = crate::support::cli::sdtd_path();
     format!("#!/bin/sh\nmkdir -p target/debug\nln -sf '{program}' target/debug/sdtd\n")
@@ -32,7 +32,7 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
         panic!("too few commands: {printed:?}");
     };
 
-    // A person answers the question that `--yes` answers here.
+    // A user confirms the prompts by hand; here `--yes` does.
     let prelude = format!("{set_path}\nsdtd() {{ command sdtd \"$@\" --yes; }}");
     let mut output = String::new();
     for command in commands {
@@ -44,21 +44,21 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
 
     assert_json_is_compatible(&checkout, set_path);
 
-    // The messages were written before the scaling and the drill. The newest broker leads to them.
+    // The messages were written before the scaling and the drill. Bootstrap from the newest broker.
     let messages = kcat(5, &["-C", "-t", "clicks", "-o", "beginning", "-e", "-q"]);
     assert_eq!(messages.lines().count(), 1000);
 
-    // Its usual port may be taken by the dashboard of a person who has tried the quick start.
+    // The dashboard's default port may be in use, if a user of this machine runs the quick start.
     let listen = "--listen 127.0.0.1:0";
     assert_dashboard_shows_all_instances(
         &checkout,
         &format!("{set_path}\nexec {dashboard} {listen}"),
     );
 
-    // Running it again must not take the two new brokers away.
+    // Running `./quickstart` again must not remove the two new brokers.
     checkout.run("./quickstart").assert_contains(&["no change"]);
 
-    // The inventory may be edited, and must not hide the cluster then.
+    // The teardown must find the cluster even after the inventory has been edited.
     checkout.run("sed -i 's/^cluster: local/cluster: renamed/' quickstart.yaml");
     checkout.run(down);
     assert!(!checkout.cli.path("local/local/n5/var").exists());
@@ -186,7 +186,7 @@ fn printed_commands(output: &str) -> Vec<&str> {
     commands.map(without_comment).collect()
 }
 
-/// Fails if the README's commands for the quick start's cluster are not among those that are run here.
+/// Asserts that this test runs every command that the README shows for the quick start's cluster.
 fn assert_readme_shows_only(printed: &[&str]) {
     let readme = read(&project_path("README.md"));
     let block = &blocks(&readme)[1];

@@ -9,8 +9,7 @@ use std::time::Duration;
 use sdtd_driver::{
     ChangeExecutor, DriverRequest, HealthProbe, ProbeAnswer, ReplicaPlacement, ReplicaPlacementGoal,
 };
-use sdtd_kafka::driver::KafkaDriver;
-use sdtd_kafka::{BrokerEndpoint, ConfigResource, KafkaClient, NewTopic};
+use sdtd_kafka::{BrokerEndpoint, ConfigResource, KafkaClient, KafkaDriver, NewTopic};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange};
 
@@ -127,8 +126,8 @@ impl Brokers {
         partitions.iter().map(|p| p.replicas.clone()).collect()
     }
 
-    /// Returns all throttle settings of topics and brokers. Waits briefly for none, since brokers
-    /// learn of a removal late.
+    /// Returns all throttle settings of topics and brokers. Polls briefly until there are none,
+    /// since a removal reaches the brokers asynchronously.
     async fn wait_for_throttles(&self) -> Vec<String> {
         let mut throttles = self.list_throttles().await;
         for _ in 0..20 {
@@ -263,7 +262,7 @@ async fn drain_and_refill(brokers: &Brokers) {
         );
     }
 
-    // Folders of replicas that are gone are removed a moment later.
+    // The broker deletes the directories of moved replicas asynchronously.
     let mut answer = brokers.probe_empty(2).await;
     for _ in 0..60 {
         if answer.is_yes() {

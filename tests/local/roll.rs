@@ -32,9 +32,12 @@ fn assert_unhealthy_broker_restarts_first(cli: &Cli) {
     let good = std::fs::read_to_string(&file).unwrap();
     let bad: String = good
         .lines()
-        .map(|line| match line.starts_with("socket.request.max.bytes=") {
-            true => format!("{REJECT_ALL_REQUESTS}\n"),
-            false => format!("{line}\n"),
+        .map(|line| {
+            if line.starts_with("socket.request.max.bytes=") {
+                format!("{REJECT_ALL_REQUESTS}\n")
+            } else {
+                format!("{line}\n")
+            }
         })
         .collect();
     assert!(bad.contains(REJECT_ALL_REQUESTS));
@@ -45,7 +48,7 @@ fn assert_unhealthy_broker_restarts_first(cli: &Cli) {
         let mut command = std::process::Command::new("sh");
         run_with_timeout(command.arg(&ctl).arg(action), 120).assert_success();
     }
-    // sdtd does not treat it as unhealthy while it may still be starting.
+    // sdtd does not treat the broker as unhealthy while it may still be starting.
     std::thread::sleep(Duration::from_secs(20));
     cli.run(&["status"]).assert_code(4);
 

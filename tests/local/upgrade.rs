@@ -1,4 +1,4 @@
-//! Each way from an earlier version to a current one is gone with real services.
+//! Tests each upgrade path from an earlier version to a current one, with real services.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,8 +11,8 @@ use crate::support::load::Load;
 use super::deploy::use_kafka_tools;
 use super::{DestroyOnDrop, address, cluster_index, first_address, read_pid_files, run_tool};
 
-/// Writes an inventory of three hosts. The services may use `*quick`, which saves them time at
-/// their start.
+/// Writes an inventory of three hosts. The services may use the YAML alias `*quick`: JVM options
+/// that shorten their start-up.
 fn write_inventory(cli: &Cli, services: &str) -> PathBuf {
     let first = 20 + 3 * cluster_index(cli);
     let mut text = "cluster: tried\nhosts:\n".to_owned();
@@ -25,8 +25,8 @@ fn write_inventory(cli: &Cli, services: &str) -> PathBuf {
     ))
 }
 
-/// Deploys services in the versions that they name, and checks that nothing is restarted once the
-/// inventory no longer names them. `SDTD_EARLIER` is the path of an earlier sdtd to deploy with.
+/// Deploys services with pinned versions, and checks that nothing is restarted once the pins are
+/// removed from the inventory. `SDTD_EARLIER` is the path of an earlier sdtd to deploy with.
 fn deploy_and_take_over<'a>(cli: &'a Cli, services: &str) -> DestroyOnDrop<'a> {
     let path = write_inventory(cli, services);
     let cleanup = DestroyOnDrop(cli, path.clone());
@@ -77,7 +77,7 @@ fn assert_kafka_runs(cli: &Cli, unit: &str, version: &str) {
     assert_eq!(logged.split_whitespace().next(), Some(version));
 }
 
-pub fn earlier_defaults_are_kept_and_then_upgraded_under_load() {
+pub fn earlier_default_versions_are_kept_and_then_upgraded_under_load() {
     let cli = Cli::new();
     let cluster = deploy_and_take_over(
         &cli,
@@ -104,7 +104,7 @@ pub fn earlier_defaults_are_kept_and_then_upgraded_under_load() {
     assert!(listed.contains("[1, 2, 3]"), "{listed}");
 }
 
-pub fn kraft_reaches_the_newest_line_under_load() {
+pub fn kraft_is_upgraded_to_the_newest_release_under_load() {
     let cli = Cli::new();
     let cluster = deploy_and_take_over(
         &cli,
@@ -124,7 +124,7 @@ pub fn kraft_reaches_the_newest_line_under_load() {
     );
 }
 
-pub fn kraft_goes_through_each_line() {
+pub fn kraft_is_upgraded_through_each_minor_release() {
     let cli = Cli::new();
     let path = write_inventory(
         &cli,
@@ -140,7 +140,7 @@ pub fn kraft_goes_through_each_line() {
     }
 }
 
-/// Returns the format of the files of a host's NameNode, and whether it has an image to roll back to.
+/// Returns the layout version of a host's NameNode, and whether it has a rollback image.
 fn read_namenode_format(cli: &Cli, host: &str) -> (String, bool) {
     let folder = format!("local/tried/{host}/var/lib/hdfs");
     let script = format!("cd {folder}/namenode/current && grep layoutVersion VERSION && ls");
@@ -149,7 +149,7 @@ fn read_namenode_format(cli: &Cli, host: &str) -> (String, bool) {
     (layout, output.stdout.contains("fsimage_rollback"))
 }
 
-pub fn a_single_namenode_is_upgraded_and_goes_back() {
+pub fn a_single_namenode_is_upgraded_downgraded_and_finalized() {
     let cli = Cli::new();
     let _cluster = deploy_and_take_over(
         &cli,

@@ -1,5 +1,6 @@
 //! Each service starts from archives in upstream's layout, on a machine without Maven, Go, pip or
-//! a JDK. `tests/fixtures/upstream-archives.sh` makes the archives, and says how true they are.
+//! a JDK. `tests/fixtures/upstream-archives.sh` builds the archives, and explains how they differ
+//! from upstream's.
 
 use std::process::Command;
 
@@ -18,8 +19,8 @@ fn write_inventory(cli: &Cli, rest: &str) {
     ));
 }
 
-/// Makes the archives from the locked packages of the services `locked`, and of `others` without
-/// them. Then deploys the inventory from these, and returns the cluster.
+/// Builds archives for the services `locked` from their locked packages, and for `others` without
+/// such packages. Then deploys the inventory from the archives, and returns the cluster.
 fn deploy_from_archives<'a>(
     cli: &'a Cli,
     locked: &str,
@@ -27,7 +28,7 @@ fn deploy_from_archives<'a>(
     inventory: &str,
 ) -> DestroyOnDrop<'a> {
     write_inventory(cli, locked);
-    // The version of Python says for which release of Debian it packs.
+    // The Python version selects the Debian release for which the bundle is built.
     let bundle = "sdtd bundle --out locked.tar --python $(/usr/bin/python3 -V | grep -o '3\\.[0-9]*' | head -n 1)";
     run_with_timeout(&mut cli.shell(bundle), 1800).assert_success();
 

@@ -131,7 +131,7 @@ fn a_change_converges_after_its_rollback_is_killed_at_any_step() {
 }
 
 #[test]
-fn other_services_stay_as_their_failed_change_has_left_them() {
+fn a_failed_change_is_not_rolled_back_by_default() {
     with_paused_time(async {
         let mut simulator = prepare_change(crate::support::plans::catalog()).await;
         let failure = FaultRule::Like("restart".to_owned(), StepFaultKind::Fails);

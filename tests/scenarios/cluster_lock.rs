@@ -1,8 +1,8 @@
-//! When a run holds the cluster's lock. That every step runs under it is an invariant of all
-//! scenarios.
+//! Tests when a run takes the cluster lock. The simulator also checks in every scenario that each
+//! step runs under the lock.
 
+use sdtd::failure::{CommandFailure, FailureKind};
 use sdtd_host::lock::{LEASE, LockOwner};
-use sdtd_model::error::FailureKind;
 use sdtd_run::apply::Answer;
 use sdtd_run::prepare::Request;
 
@@ -33,7 +33,7 @@ fn nothing_changes_until_the_lock_of_another_run_has_expired() {
     with_paused_time(async {
         lock_for_another_run(&simulator, 0);
         let refused = simulator.deploy().await.err().unwrap();
-        assert_eq!(refused.kind, FailureKind::Locked);
+        assert_eq!(CommandFailure::from(refused).kind, FailureKind::Locked);
 
         lock_for_another_run(&simulator, LEASE + 1);
         assert!(simulator.deploy().await.unwrap().report.is_complete());
@@ -51,7 +51,7 @@ fn a_run_with_nothing_to_do_needs_no_lock() {
 }
 
 #[test]
-fn an_open_question_blocks_nobody_and_a_no_changes_nothing() {
+fn a_prompt_holds_no_lock_and_declining_changes_nothing() {
     let mut simulator = ring_simulator();
     let mut operator = simulator.create_operator();
     operator.reply = Box::new(|world| {

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sdtd_catalog::descriptor::DriverAction;
-use sdtd_drill::drill_context::DrillContext;
-use sdtd_drill::drill_run::{DrillOutcome, SelfInvocation, run_drill};
-use sdtd_drill::drill_spec::DrillSpec;
+use sdtd_drill::{DrillContext, DrillOutcome, DrillSpec, SelfInvocation, run_drill};
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_all;
 
@@ -36,14 +34,14 @@ async fn create_drill_context(simulator: &Simulator) -> DrillContext {
             action: "drill".to_owned(),
         },
         driver: Arc::clone(session.config.drivers.get("kafka").unwrap()),
-        places: host_state_paths(&observed.cluster),
+        state_paths: host_state_paths(&observed.cluster),
         fault_folders: fault_folders.collect(),
         ssh_ports: BTreeMap::new(),
         self_invocation: SelfInvocation {
             program: PathBuf::new(),
             inventory: PathBuf::new(),
             options: Vec::new(),
-            sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring::default(),
+            sudo_keyring: sdtd_run::fleet::SudoKeyring::default(),
         },
         folder: PathBuf::new(),
         run_id: "test".to_owned(),

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use sdtd_facts::{FileFact, HostFacts};
 use sdtd_model::id::CpuArchitecture;
-use sdtd_plan::hosts::paths::HostPaths;
-use sdtd_plan::hosts::role_moves::interrupted_moves;
-use sdtd_plan_model::service_change::ServiceChange;
+use sdtd_plan::{HostPaths, interrupted_moves};
+use sdtd_plan_model::ServiceChange;
 
 use crate::support::simulator::records::read;
 use crate::support::simulator::{Simulator, with_paused_time};
@@ -40,7 +39,7 @@ fn replica_moves_begun_by_an_earlier_version_are_recognized() {
 }
 
 #[test]
-fn a_hosted_dashboard_of_another_version_gets_that_of_this_program() {
+fn a_hosted_dashboard_follows_the_version_of_sdtd() {
     let entry = |version: &str| format!("\"dashboard\": \"{version}\"");
     let own = entry(env!("CARGO_PKG_VERSION"));
     let patch = env!("CARGO_PKG_VERSION")

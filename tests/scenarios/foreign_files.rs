@@ -110,7 +110,7 @@ impl ForeignFiles {
         foreign
     }
 
-    /// Lists what is missing or has changed.
+    /// Lists the foreign paths that are missing or have changed.
     fn find_damage(&self, state: &FakeHostState, is_destroyed: bool) -> Vec<String> {
         let files = self
             .files
@@ -308,7 +308,7 @@ fn assert_foreign_files_intact(
 
 /// With two clusters on one host, an interrupted first deploy can leave a record without a ledger.
 #[test]
-fn a_record_without_a_ledger_claims_nothing() {
+fn destroy_keeps_foreign_folders_if_the_ledger_is_missing() {
     let mut simulator = Simulator::new();
     let inventory = |text: &str| format!("{text}\nhosts: {{ a: 10.0.0.0 }}\n");
     for step in 0..10 {

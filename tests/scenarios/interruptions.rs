@@ -98,8 +98,8 @@ impl Sample {
     }
 }
 
-/// Interrupts the next deploy at each sampled step, and asserts that it then converges. Returns its
-/// number of steps.
+/// Interrupts the next deploy at each sampled step, and asserts that a retry converges. Returns the
+/// deploy's number of steps.
 pub async fn interrupt_at_steps(
     simulator: &mut Simulator,
     fault: Interruption,
@@ -540,7 +540,7 @@ fn an_upgrade_that_is_killed_at_sampled_steps_can_be_rolled_back() {
 
 /// An ordinary deploy completes an interrupted finalization, and a downgrade is refused.
 #[test]
-fn killed_finalizing_is_completed_by_the_next_run_and_never_undone() {
+fn a_killed_finalization_is_completed_by_the_next_run_and_never_undone() {
     let mut simulator = prepare_upgrade(&["3.9.1"], true);
     with_paused_time(async {
         let before = Checkpoint::of(&simulator);

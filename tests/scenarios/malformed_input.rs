@@ -74,8 +74,8 @@ const PIECES: &[&str] = &[
     "memory: 1Z",
     "heap: 1T",
 ];
-/// Far more than any input needs, even on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(120);
+/// The time after which a call counts as hung: far more than any input needs on a busy machine.
+const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of mutations in each test.
 const ITERATIONS: u32 = 10_000;
@@ -127,7 +127,7 @@ fn read_inventories() -> Vec<String> {
 fn assert_no_hang<T>(work: impl FnOnce() -> T) -> T {
     let started = Instant::now();
     let result = work();
-    assert!(started.elapsed() < TIME_LIMIT, "it took too long");
+    assert!(started.elapsed() < HANG_TIMEOUT, "it took too long");
     result
 }
 

@@ -1,11 +1,9 @@
 //! Changes on simulated hosts between planning and applying are detected.
 
-use sdtd_model::error::FailureKind;
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::PlanInput;
-use sdtd_plan::operations::jobs::plan_job_action;
-use sdtd_plan::operations::start_stop::InstanceSelection;
-use sdtd_plan_model::job_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
+use sdtd_plan::{InstanceSelection, PlanInput, plan_job_action};
+use sdtd_plan_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
+use sdtd_run::RunError;
 use sdtd_run::apply::Answer;
 use sdtd_run::prepare::{Request, RequestedAction};
 use sdtd_testkit::fake_host::FakeCluster;
@@ -28,7 +26,7 @@ fn ring_simulator() -> Simulator {
     simulator
 }
 
-/// Returns an operator who agrees to everything, and changes the hosts while first being asked.
+/// Returns an operator who agrees to everything, and changes the hosts during the first prompt.
 fn operator_who_changes(
     simulator: &Simulator,
     change: impl FnOnce(&mut FakeCluster) + 'static,
@@ -110,7 +108,7 @@ fn a_run_gives_up_on_hosts_that_keep_changing() {
             .run_request(&Request::default(), &mut operator)
             .await;
 
-        assert_eq!(refused.err().unwrap().kind, FailureKind::Refused);
+        assert!(matches!(refused.err().unwrap(), RunError::Refused(_)));
         assert_eq!(operator.shown.len(), 4);
     });
 }
@@ -129,7 +127,7 @@ fn an_outdated_plan_that_cannot_be_replanned_is_refused() {
             .err()
             .unwrap();
 
-        assert_eq!(refused.kind, FailureKind::Refused);
+        assert!(matches!(refused, RunError::Refused(_)));
         let text = refused.to_string();
         assert!(
             text.contains("the hosts have changed since the plan was shown"),

@@ -1,6 +1,6 @@
-//! A host loses power at a step, or one of sdtd's files is damaged. The next deploy puts it right.
+//! A host loses power at a step, or one of sdtd's files is damaged. The next deploy repairs it.
 
-use sdtd_plan::planner::damaged_file_notes;
+use sdtd_plan::damaged_file_notes;
 use sdtd_run::observe::observe_reachable;
 use sdtd_testkit::fake_host::{StepFaultKind, UnsyncedFiles};
 
@@ -35,7 +35,8 @@ fn simulate(inventory: &str) -> Simulator {
     simulator
 }
 
-/// Lists the files of all hosts with their texts. A ledger and a rollback's state depend on the way.
+/// Lists the files of all hosts with their contents, except those that depend on the history of
+/// runs, such as the ledger and the rollback state.
 fn list_files(simulator: &Simulator) -> Vec<(String, String)> {
     let world = simulator.world.lock().unwrap();
     let mut files = Vec::new();
@@ -93,7 +94,7 @@ async fn assert_destroy_leaves_nothing(simulator: &mut Simulator, context: &str)
     }
 }
 
-/// Enabled units start at the boot, and create their data.
+/// Boots the dead hosts. Their enabled units start, and create their data.
 fn boot_dead_hosts(simulator: &Simulator) {
     let mut world = simulator.world.lock().unwrap();
     let starter = world.starter.clone().unwrap();
@@ -150,7 +151,7 @@ fn a_change_converges_after_a_power_cut_at_any_step() {
 }
 
 /// Returns the text of the notes on damaged files that `sdtd status` shows.
-async fn name_damaged_files(simulator: &Simulator) -> String {
+async fn report_damaged_files(simulator: &Simulator) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
     let notes = damaged_file_notes(session.plan_input(&observed));
@@ -158,7 +159,7 @@ async fn name_damaged_files(simulator: &Simulator) -> String {
 }
 
 #[test]
-fn any_damaged_file_is_named_and_healed() {
+fn any_damaged_file_is_reported_and_repaired() {
     let damages: [fn(&str) -> String; 3] = [
         |_| String::new(),
         |text| text[..text.len() / 2].to_owned(),
@@ -167,11 +168,11 @@ fn any_damaged_file_is_named_and_healed() {
     with_paused_time(async {
         let mut simulator = simulate(ZOOKEEPER_KAFKA);
         deploy(&mut simulator, "the first deploy").await;
-        assert_eq!(name_damaged_files(&simulator).await, "");
+        assert_eq!(report_damaged_files(&simulator).await, "");
         let (deployed, expected) = (Checkpoint::of(&simulator), list_files(&simulator));
 
         let files = simulator.world.lock().unwrap().hosts["b"].files.clone();
-        // The others are markers, a service's own data, or a file of the system.
+        // Only sdtd's own files: the rest are markers, a service's data, or `/etc/profile`.
         let is_sdtds = |path: &str, text: &str| text.ends_with('\n') && path != "/etc/profile";
         let paths = files
             .iter()
@@ -191,14 +192,14 @@ fn any_damaged_file_is_named_and_healed() {
                 };
 
                 apply_damage(&simulator);
-                let named = name_damaged_files(&simulator).await;
+                let named = report_damaged_files(&simulator).await;
                 assert!(
                     named.contains(&format!("b: {path} is")),
                     "{context}: {named}"
                 );
                 deploy(&mut simulator, &context).await;
                 assert_same_files(&list_files(&simulator), &expected, &context);
-                assert_eq!(name_damaged_files(&simulator).await, "", "{context}");
+                assert_eq!(report_damaged_files(&simulator).await, "", "{context}");
                 assert_destroy_leaves_nothing(&mut simulator, &context).await;
 
                 if is_central {

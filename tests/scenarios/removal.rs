@@ -1,6 +1,6 @@
 //! Services are added to a running cluster and removed again, with interruptions.
 //!
-//! The simulator can't answer the probes of most services, so the plans here run without them.
+//! The simulator can't respond to the probes of most services, so the plans here run without them.
 //! `cases/remove-service.txt` has what users see, and `tests/lab/removal.rs` the real services.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,10 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use sdtd_catalog::Catalog;
 use sdtd_facts::HostRecord;
 use sdtd_model::id::ServiceName;
-use sdtd_plan::hosts::platform::host_platform;
-use sdtd_plan::operations::facts_requests::facts_requests;
-use sdtd_plan::packages::wheels_hash_of_service;
-use sdtd_plan::view::plan_text::{PlanDetail, plan_text};
+use sdtd_plan::{PlanDetail, facts_requests, host_platform, plan_text, wheels_hash_of_service};
 use sdtd_run::prepare::{PackagePolicy, Request, RequestedAction, prepare_plan};
 use sdtd_testkit::fake_host::{FakeHostState, StepFaultKind};
 
@@ -38,7 +35,8 @@ fn entry_of(service: &str) -> String {
     format!("  {service}: {{ {settings} }}\n")
 }
 
-/// Returns an inventory with a test service, and with all that `service` needs but not itself.
+/// Returns an inventory with a test service, and with the dependencies of `service` but not
+/// `service` itself.
 fn inventory_without(service: &ServiceName, catalog: &Catalog) -> String {
     let mut needed = BTreeSet::new();
     let mut queue = vec![service.clone()];
@@ -112,10 +110,10 @@ async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult 
     let (session, _collected) = simulator.create_session();
     let planned = prepare_plan(&session, request, PackagePolicy::Fetch).await;
     let mut planned = planned.unwrap_or_else(|error| panic!("{error}\n{}", simulator.inventory));
-    // No simulated worker says which connectors it has, so each plan would ask it.
+    // Simulated workers report no connectors, so every plan would contain connector waves.
     planned.plan.waves.retain(|wave| wave.connectors.is_empty());
     for wave in &mut planned.plan.waves {
-        // Topics and elections need brokers that are ready, which the simulator does answer.
+        // Topics and elections need brokers that are ready, so keep the probes that are simulated.
         if wave.title.contains("start kafka.") || wave.title.contains("start zookeeper.") {
             continue;
         }
@@ -195,7 +193,7 @@ async fn run_with_interruptions(
 }
 
 /// Asserts that a host has nothing more than `before`, except the data of `service`, the folders
-/// above them, their owner, and what sdtd knows of them.
+/// above the data, the user who owns it, and sdtd's state for it.
 fn assert_only_data_left(before: &FakeHostState, now: &FakeHostState, service: &ServiceName) {
     let footprint = read_record(now)
         .services
@@ -217,7 +215,7 @@ fn assert_only_data_left(before: &FakeHostState, now: &FakeHostState, service: &
     let left: Vec<_> = new_paths.iter().filter(|path| !is_kept(path)).collect();
     assert!(left.is_empty(), "{service} left {left:#?}");
 
-    // An interrupted deploy may not have come as far as the user.
+    // An interrupted deploy may not have created the user yet.
     let mut users = before.users.clone();
     let owner = footprint
         .user
@@ -308,7 +306,7 @@ async fn add_and_remove(service: &ServiceName, cuts: (Interruption, Sample)) {
     removed.restore(&simulator);
     simulator.inventory = without;
     simulator.data_to_delete.insert(service.clone());
-    // After the very last step there is nothing left to name, so that cut is not for this command.
+    // Always kill before a step: after the last one, `--delete-data` would have nothing to delete.
     let request = simulator.request();
     run_with_interruptions(&mut simulator, &request, (Interruption::Killed, cuts.1)).await;
     snapshot(&simulator).assert_same(&first, service.as_str());
@@ -330,7 +328,7 @@ fn every_service_is_added_and_removed_although_runs_are_killed() {
     assert!(failed.is_empty(), "{failed:?}");
 }
 
-/// Zeppelin keeps what people set on its page in a file that sdtd writes for the first start.
+/// Zeppelin saves the settings from its web UI in a file that sdtd writes for the first start.
 #[test]
 fn a_resumed_deploy_keeps_what_a_service_wrote_to_its_first_start_file() {
     let service = "zeppelin".parse().unwrap();
@@ -367,7 +365,7 @@ fn a_removal_converges_after_faults_in_sampled_steps() {
     }
 }
 
-/// However far the deploy got, both ways out lead to a cluster without the new services.
+/// However far the deploy got, either way of undoing it leaves a cluster without the new services.
 #[test]
 #[ignore = "slow"]
 fn an_interrupted_addition_is_undone_by_the_earlier_inventory_or_a_rollback() {
@@ -414,7 +412,7 @@ fn an_interrupted_addition_is_undone_by_the_earlier_inventory_or_a_rollback() {
                 assert_up_to_date(&mut simulator).await;
                 for (before, mut now) in first_hosts.iter().zip(host_states(&simulator)) {
                     now.files.remove(&format!("{STATE_FOLDER}/previous"));
-                    // Secrets are written before the records, which tell whose they are.
+                    // Secrets are written before the records that assign them to a service.
                     if !is_recorded {
                         now.files.remove(&format!("{STATE_FOLDER}/secrets.json"));
                     }
@@ -425,10 +423,10 @@ fn an_interrupted_addition_is_undone_by_the_earlier_inventory_or_a_rollback() {
     });
 }
 
-/// The records must do: neither the service's folder nor, in records of earlier versions, its
-/// footprint is needed.
+/// The hosts' records suffice: neither the service's folder nor its footprint is needed. Records of
+/// earlier versions have no footprint.
 #[test]
-fn a_service_is_removed_without_its_folder_and_without_its_footprint() {
+fn a_service_is_removed_without_its_descriptor_or_recorded_footprint() {
     for (has_folder, has_footprint) in [(false, true), (true, false), (false, false)] {
         let without = "cluster: c\nhosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }\n\
             services:\n  zookeeper: {}\n";
@@ -468,7 +466,7 @@ fn a_service_is_removed_without_its_folder_and_without_its_footprint() {
 }
 
 /// Deploys a service, and all that it needs, with `security: on`.
-async fn deploy_closed(service: &str) -> Simulator {
+async fn deploy_secured(service: &str) -> Simulator {
     let mut simulator = Simulator::new();
     let others = inventory_without(&service.parse().unwrap(), &plans::catalog());
     simulator.inventory = format!("security: on\n{others}{}", entry_of(service));
@@ -497,7 +495,7 @@ async fn find_refusal(simulator: &mut Simulator) -> String {
 #[test]
 fn security_stays_on_while_kept_data_need_a_certificate() {
     with_paused_time(async {
-        let mut simulator = deploy_closed("postgresql").await;
+        let mut simulator = deploy_secured("postgresql").await;
         simulator.inventory = simulator.inventory.replace(&entry_of("postgresql"), "");
         run_request(&mut simulator, &Request::default()).await;
 
@@ -508,9 +506,9 @@ fn security_stays_on_while_kept_data_need_a_certificate() {
 }
 
 #[test]
-fn a_store_of_a_closed_cluster_gets_no_login_while_its_clients_run() {
+fn enabling_store_authentication_is_refused_while_its_clients_run() {
     with_paused_time(async {
-        let mut simulator = deploy_closed("telegraf").await;
+        let mut simulator = deploy_secured("telegraf").await;
         assert_eq!(find_refusal(&mut simulator).await, "");
 
         for host in HOSTS {

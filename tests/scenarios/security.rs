@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::{CertificateSpec, SecurityPhase};
 use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::input::plan_options::SecurityAction;
+use sdtd_plan::SecurityAction;
 use sdtd_security::ClusterSecrets;
 use sdtd_testkit::fake_host::StepFaultKind;
 
@@ -48,7 +48,7 @@ async fn deploy(simulator: &mut Simulator) -> RunResult {
 }
 
 async fn refusal_code(simulator: &mut Simulator) -> ErrorCode {
-    simulator.plan().await.err().unwrap().problems[0]
+    simulator.plan().await.err().unwrap().to_problems()[0]
         .code
         .unwrap()
 }
@@ -81,7 +81,7 @@ fn phase_of_file(text: &str) -> SecurityPhase {
 
 /// Checks that phases differ by one at most, and that all brokers trust each other's authority.
 fn assert_compatible(simulator: &Simulator) {
-    let phases = Vec::from_iter(phases(simulator));
+    let phases: Vec<_> = phases(simulator).into_iter().collect();
     let (first, last) = (phases[0], phases[phases.len() - 1]);
     assert!(
         first.step_towards(last).is_none_or(|next| next == last),
@@ -198,7 +198,7 @@ fn voters_are_listed_with_the_ports_of_the_completed_phase() {
             let view = completion.unwrap().view.as_ref().unwrap();
             let voter = view.find_instance(&"kafka.controller@a".parse().unwrap());
             assert_eq!(
-                Vec::from_iter(voter.unwrap().ports.values().copied()),
+                voter.unwrap().ports.values().copied().collect::<Vec<_>>(),
                 ports
             );
             deploy(&mut simulator).await;
@@ -240,7 +240,7 @@ fn age_certificate(simulator: &Simulator, days: u64) {
 }
 
 #[test]
-fn a_certificate_is_renewed_after_a_third_of_its_life_and_no_key_is_shown() {
+fn a_certificate_is_renewed_after_a_third_of_its_lifetime_and_no_key_is_shown() {
     with_paused_time(async {
         let mut simulator = deploy_cluster("on").await;
         for (days, expected) in [(600, 0), (610, 1)] {

@@ -1,4 +1,5 @@
-//! The command that a refusal's help names is run in that very state, and must get the user further.
+//! Runs the command that a refusal's help suggests, in the state that caused the refusal. The
+//! command must remove the cause.
 //!
 //! This covers the refusals of `cases/*.txt` whose commands the simulator has.
 
@@ -8,7 +9,8 @@ use crate::support::simulator::{Simulator, commands, with_paused_time};
 
 use super::interruptions::Checkpoint;
 
-/// Returns the simulator's commands for those in a help text that it has.
+/// Translates the commands in a help text to simulator commands. Skips commands that have no
+/// equivalent in the simulator.
 fn advised_commands(help: &str) -> Vec<Command> {
     let lines = help.split('`').skip(1).step_by(2).filter_map(|quoted| {
         let words: Vec<&str> = quoted.split(' ').collect();
@@ -49,7 +51,7 @@ fn read_refusals(output: &str) -> Vec<(&str, &str)> {
     refusals
 }
 
-/// Does what a help asks of the user before its command.
+/// Does the manual step that a help text asks for before its command, such as replacing a disk.
 async fn prepare(simulator: &mut Simulator, help: &str, advised: &Command) {
     if let Some(host) = advised.line.strip_prefix("deploy --replace ")
         && help.contains("give it a new disk")
@@ -62,7 +64,7 @@ async fn prepare(simulator: &mut Simulator, help: &str, advised: &Command) {
 
 #[test]
 #[ignore = "slow"]
-fn the_command_that_a_refusal_names_removes_its_cause() {
+fn the_command_suggested_by_a_refusal_removes_its_cause() {
     let mut followed = 0;
     let mut dead_ends = Vec::new();
     for path in list_files(&project_path("tests/scenarios/cases"), "txt") {

@@ -11,18 +11,18 @@ use super::harness::skip_unless_installed;
 
 use super::dashboard::wait_for;
 
-/// Chromium reads from descriptor 3 and writes to 4. No name resolves, so it can reach only
-/// loopback and the lab.
-const START: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --no-proxy-server \
+/// The command that starts Chromium, which reads from file descriptor 3 and writes to 4. No host
+/// name resolves, so pages can reach only loopback and the lab.
+const START_COMMAND: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --no-proxy-server \
     --hide-scrollbars --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 10.77.0.*' \
     --user-data-dir=\"$0\" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1";
 
-/// A browser with one tab. It exits when this is dropped.
+/// A browser with one tab. The process exits on drop.
 pub struct Browser {
     child: Child,
     output: BufReader<ChildStdout>,
     session: Option<Value>,
-    /// Exceptions of scripts, dialogs, and what the content policy has blocked.
+    /// Uncaught script exceptions, and violations of the Content Security Policy.
     pub errors: Vec<String>,
     _profile: tempfile::TempDir,
 }
@@ -36,7 +36,7 @@ impl Browser {
         let mut command = Command::new("sh");
         // Chromium creates a socket below TMPDIR, whose path may be too long for a socket.
         command
-            .args(["-c", START])
+            .args(["-c", START_COMMAND])
             .arg(profile.path())
             .env_remove("TMPDIR")
             .env_remove("LD_LIBRARY_PATH");
@@ -70,7 +70,7 @@ impl Browser {
         browser
     }
 
-    /// Sends a command, and returns its result; notes the errors that the page reports meanwhile.
+    /// Sends a DevTools command, and returns its result. Records page errors that arrive meanwhile.
     fn call(&mut self, method: &str, params: Value) -> Value {
         let mut command = json!({ "id": 1, "method": method, "params": params });
         if let Some(session) = &self.session {
@@ -110,7 +110,7 @@ impl Browser {
         );
     }
 
-    /// Chooses an item of JupyterLab's menu, which only follows the real mouse.
+    /// Chooses an item of JupyterLab's menu, which only reacts to real mouse events.
     pub fn choose_menu_item(&mut self, menu: &str, item: &str) {
         for (class, label) in [("lm-MenuBar-itemLabel", menu), ("lm-Menu-itemLabel", item)] {
             let find = format!(
@@ -161,7 +161,7 @@ impl Browser {
             .clone()
     }
 
-    /// Goes to a relative address, and waits until the page is loaded.
+    /// Navigates to a relative URL, and waits until the page is loaded.
     pub fn visit(&mut self, address: &str) {
         self.evaluate(&format!(
             "window.isOld = true; location = {}",
@@ -223,7 +223,7 @@ impl Browser {
         );
     }
 
-    /// Checks that the page has no error and fits 380 pixels. Saves pictures of it in
+    /// Checks that the page has no error and fits 380 pixels. Saves screenshots in
     /// `$SDTD_SCREENSHOTS`, if that is set.
     pub fn check_appearance(&mut self, name: &str) {
         for (width, theme) in [

@@ -17,7 +17,7 @@ use sdtd_testkit::installation_advice;
 use super::events::Events;
 use super::harness::{is_switched_on, record_command};
 
-/// The seconds after which a command is given up. The machine may be busy with other work.
+/// The timeout of a command, in seconds. It is generous because the machine may be busy.
 const TIMEOUT: u64 = 600;
 
 /// A command that has ended, with what it printed.
@@ -79,7 +79,7 @@ impl CommandOutput {
     }
 }
 
-/// A command that has been started. It is killed when this is dropped.
+/// A command that has been started. The process is killed on drop.
 pub struct RunningCommand {
     child: Child,
     command_line: String,
@@ -108,8 +108,8 @@ impl OutputReader {
         Self { bytes, thread }
     }
 
-    /// Returns the text. The children of a killed command may keep its stream open, so `is_killed`
-    /// takes what has arrived instead of waiting for the end.
+    /// Returns the collected output. With `is_killed` it does not wait for EOF, because the
+    /// children of a killed command may keep the pipe open.
     fn finish(self, is_killed: bool) -> String {
         if !is_killed {
             self.thread.join().unwrap();
@@ -180,7 +180,7 @@ impl RunningCommand {
         String::from_utf8_lossy(&stdout.bytes.lock().unwrap()).into_owned()
     }
 
-    /// Takes the standard input of a command that was started with a pipe there.
+    /// Takes the command's stdin, which must be piped.
     pub fn take_stdin(&mut self) -> ChildStdin {
         self.child.stdin.take().expect("stdin is a pipe")
     }
@@ -195,7 +195,7 @@ impl RunningCommand {
         self.finish();
     }
 
-    /// Waits for the end; fails if the command has run for more than this many seconds.
+    /// Waits for the command to exit; fails once it has run for more than `seconds`.
     #[track_caller]
     pub fn wait(mut self, seconds: u64) -> CommandOutput {
         while !self.has_exited() {
@@ -231,7 +231,7 @@ impl RunningCommand {
 }
 
 impl Drop for RunningCommand {
-    /// What a failed test has started must not go on during the next one.
+    /// Kills the command, so that a failed test leaves no process running during the next test.
     fn drop(&mut self) {
         if self.output.is_some() {
             self.finish();
@@ -239,13 +239,13 @@ impl Drop for RunningCommand {
     }
 }
 
-/// Runs a command to its end; fails if that takes more than this many seconds.
+/// Runs a command to completion; fails if it takes more than `seconds`.
 #[track_caller]
 pub fn run_with_timeout(command: &mut Command, seconds: u64) -> CommandOutput {
     RunningCommand::start(command).wait(seconds)
 }
 
-/// Returns the program under test: that of this build, or the file `sdtd` that `$SDTD_BINARY` names.
+/// Returns the path of the binary under test: `$SDTD_BINARY`, or else this build's `sdtd`.
 pub fn sdtd_path() -> String {
     std::env::var("SDTD_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_sdtd").to_owned())
 }
@@ -271,7 +271,7 @@ impl Cli {
     /// Creates an empty home. All homes share the package cache, and nothing else.
     pub fn new() -> Self {
         let mut home = tempfile::tempdir().unwrap();
-        // A kept cluster with security can't be looked at without its secrets.
+        // Keep the home too: inspecting a secured cluster needs the secrets stored there.
         home.disable_cleanup(is_switched_on("SDTD_LAB_KEEP"));
         let cache = shared_cache();
         std::fs::create_dir_all(&cache).unwrap();
@@ -302,7 +302,7 @@ impl Cli {
         sdtd_in(self.home.path(), self.home.path(), arguments)
     }
 
-    /// Runs sdtd to its end.
+    /// Runs sdtd to completion.
     #[track_caller]
     pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         run_with_timeout(&mut self.sdtd(arguments), TIMEOUT)
@@ -350,7 +350,7 @@ fn shared_cache() -> PathBuf {
 }
 
 /// Links all system programs except Maven, Go, pip and a JDK's into `bin`, and returns it as a
-/// `PATH`. What is in that folder already stays.
+/// `PATH`. Existing entries of `bin` are kept.
 pub fn path_without_build_tools(bin: &Path) -> String {
     std::fs::create_dir_all(bin).unwrap();
     for folder in ["/usr/sbin", "/usr/bin", "/sbin", "/bin"] {

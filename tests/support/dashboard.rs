@@ -10,30 +10,30 @@ use std::time::{Duration, Instant};
 
 use regex_lite::Regex;
 
-use sdtd_monitor::alert_kind::AlertKind;
+use sdtd_monitor::AlertKind;
 
 /// The password of the dashboards in tests.
 pub const PASSWORD: &str = "a-password-for-tests";
-/// The header that logs in with that password.
+/// The HTTP Basic authentication header for [`PASSWORD`].
 pub const PASSWORD_HEADER: &str = "Authorization: Basic eDphLXBhc3N3b3JkLWZvci10ZXN0cw==";
 
-/// A running dashboard. It is stopped when this is dropped.
+/// A running dashboard. The process is stopped on drop.
 pub struct DashboardProcess {
     pub child: Child,
-    /// The link that it printed.
+    /// The URL that the dashboard printed.
     pub link: String,
-    /// Its `address:port` on loopback.
+    /// The dashboard's `address:port` on loopback.
     pub address: String,
 }
 
 /// The status, headers and body of a response.
-pub struct HttpAnswer {
+pub struct HttpResponse {
     pub status: u16,
     pub head: String,
     pub body: Vec<u8>,
 }
 
-impl HttpAnswer {
+impl HttpResponse {
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -69,19 +69,18 @@ impl DashboardProcess {
         }
     }
 
-    /// Sends a request such as `GET /` with these headers, and this server as `Host` unless they
-    /// have one.
-    pub fn request(&self, line: &str, headers: &[&str], body: &str) -> HttpAnswer {
+    /// Sends a request such as `GET /`. A `Host` header is added unless `headers` has one.
+    pub fn request(&self, line: &str, headers: &[&str], body: &str) -> HttpResponse {
         send_request(&self.address, line, headers, body)
     }
 
     /// Fetches a path with the password.
-    pub fn fetch(&self, path: &str) -> HttpAnswer {
+    pub fn fetch(&self, path: &str) -> HttpResponse {
         self.request(&format!("GET {path}"), &[PASSWORD_HEADER], "")
     }
 
     /// Sends a form as the page's script does.
-    pub fn post_form(&self, path: &str, form: &str) -> HttpAnswer {
+    pub fn post_form(&self, path: &str, form: &str) -> HttpResponse {
         let origin = format!("Origin: http://{}", self.address);
         self.request(
             &format!("POST {path}"),
@@ -90,7 +89,7 @@ impl DashboardProcess {
         )
     }
 
-    /// Fetches a path until it contains a text, and returns it.
+    /// Polls a path until the response body contains `text`, and returns the body.
     pub fn wait_for_text(&self, path: &str, text: &str) -> String {
         wait_for(&format!("`{text}` in {path}"), 60, || {
             let page = self.fetch(path).text();
@@ -102,7 +101,7 @@ impl DashboardProcess {
         })
     }
 
-    /// Returns its peak resident memory, in kB.
+    /// Returns the dashboard's peak resident memory, in kB.
     pub fn peak_memory_kb(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         status
@@ -119,7 +118,7 @@ impl DashboardProcess {
 
 impl Drop for DashboardProcess {
     fn drop(&mut self) {
-        // SIGINT, as from Ctrl-C, lets it close its connections.
+        // SIGINT, as from Ctrl-C, lets the dashboard close its connections.
         let _ = Command::new("kill")
             .args(["-INT", &self.child.id().to_string()])
             .status();
@@ -128,7 +127,7 @@ impl Drop for DashboardProcess {
 }
 
 /// Sends a request, and reads the response. Of an event stream, only the headers are read.
-pub fn send_request(address: &str, line: &str, headers: &[&str], body: &str) -> HttpAnswer {
+pub fn send_request(address: &str, line: &str, headers: &[&str], body: &str) -> HttpResponse {
     let mut stream = TcpStream::connect(address).unwrap();
     stream
         .set_read_timeout(Some(Duration::from_secs(120)))
@@ -153,7 +152,7 @@ pub fn send_request(address: &str, line: &str, headers: &[&str], body: &str) -> 
     if !line.ends_with(".events") || status != 200 {
         reader.read_to_end(&mut body).unwrap();
     }
-    HttpAnswer { status, head, body }
+    HttpResponse { status, head, body }
 }
 
 /// Retries until an attempt succeeds; panics with the last error after this many seconds.
@@ -189,8 +188,8 @@ pub fn names_machine_alert(line: &str) -> bool {
     names.any(|name| line.contains(&name))
 }
 
-/// Waits until a page reports no outage and no problem with a partition. Its banner shows the most
-/// severe alert, so one of the [`MACHINE_ALERTS`] or about a metric is as good as none.
+/// Waits until a page reports no outage and no problem with a partition. The banner shows the most
+/// severe alert, so a metric alert or one of the [`MACHINE_ALERTS`] there also counts as healthy.
 pub fn wait_until_page_is_healthy(mut read_page: impl FnMut() -> String) {
     let accepted_kinds = MACHINE_ALERTS.iter().chain([&AlertKind::MetricAboveLimit]);
     let mut patterns = vec!["All is well".to_owned()];
@@ -213,11 +212,11 @@ pub struct HostedDashboard(pub String);
 
 impl HostedDashboard {
     /// Fetches a path with the password.
-    pub fn fetch(&self, path: &str) -> HttpAnswer {
+    pub fn fetch(&self, path: &str) -> HttpResponse {
         send_request(&self.0, &format!("GET {path}"), &[PASSWORD_HEADER], "")
     }
 
-    /// Fetches a path until it contains a text, and returns it.
+    /// Polls a path until the response body contains `text`, and returns the body.
     pub fn wait_for_text(&self, path: &str, text: &str) -> String {
         wait_for(&format!("`{text}` in {}{path}", self.0), 90, || {
             let page = self.fetch(path).text();
@@ -233,7 +232,7 @@ impl HostedDashboard {
 /// A web server that accepts alerts, and keeps each as `STATE KIND SUBJECT`.
 pub struct WebhookReceiver {
     pub url: String,
-    /// Whether it answers with an error, and keeps nothing.
+    /// Whether the server responds with 502 and discards the alerts.
     pub is_broken: Arc<AtomicBool>,
     received: Arc<Mutex<Vec<String>>>,
 }

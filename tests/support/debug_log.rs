@@ -15,7 +15,7 @@ pub fn last_debug_log(cli: &Cli, cluster: &str) -> PathBuf {
     debug_log_path(last.expect("the cluster has had a run"))
 }
 
-/// Fails unless one entry has all of these texts. The further lines of an entry are indented.
+/// Fails unless one entry has all of these texts. An entry's continuation lines are indented.
 #[track_caller]
 pub fn assert_has_entry(log: &str, texts: &[&str]) {
     let entries = log.replace("\n    ", " ");

@@ -6,12 +6,12 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 
 /// Serves the files of a folder until the test's process ends, and returns the address, such as
-/// `http://127.0.0.1:4711`. Only the last part of a path counts.
+/// `http://127.0.0.1:4711`. Only the last segment of a request's path is used.
 pub fn serve_files(folder: PathBuf) -> String {
     serve_files_at("127.0.0.1", folder)
 }
 
-/// The same at another address of this machine.
+/// Like [`serve_files`], but listens on `ip`.
 pub fn serve_files_at(ip: &str, folder: PathBuf) -> String {
     let listener = TcpListener::bind((ip, 0)).unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());

@@ -23,7 +23,7 @@ pub fn diff_with_golden(path: &Path, actual: &str) -> Option<String> {
     })
 }
 
-/// Fails with all of these diffs at once, if there are any.
+/// Fails if there are any diffs, and shows them all.
 #[track_caller]
 pub fn assert_no_diffs(diffs: &[String]) {
     assert!(
@@ -76,15 +76,18 @@ pub fn list_files_recursively(folder: &Path) -> Vec<PathBuf> {
 
 /// Fails unless `present` has each line of a file in `tests/fixtures/compatibility/1.0/`.
 ///
-/// `UPDATE_GOLDEN` does not write such a file. To promise more, take lines from the list that this
-/// leaves in `target/tmp/`.
+/// `UPDATE_GOLDEN` does not write such a file. To extend the compatibility promise, copy lines from
+/// the list that this function writes to `target/tmp/`.
 #[track_caller]
 pub fn assert_keeps_promises(name: &str, present: &std::collections::BTreeSet<String>) {
-    let list = String::from_iter(present.iter().map(|line| format!("{line}\n")));
+    let list: String = present.iter().map(|line| format!("{line}\n")).collect();
     std::fs::write(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name), list).unwrap();
 
     let path = project_path("tests/fixtures/compatibility/1.0").join(name);
     let promised = std::fs::read_to_string(path).unwrap();
-    let broken = Vec::from_iter(promised.lines().filter(|line| !present.contains(*line)));
+    let broken: Vec<_> = promised
+        .lines()
+        .filter(|line| !present.contains(*line))
+        .collect();
     assert!(broken.is_empty(), "version 1.0 promises {broken:#?}");
 }

@@ -14,7 +14,7 @@ use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, Once};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use libtest_mimic::{Completion, Failed};
 
@@ -23,7 +23,7 @@ use super::golden::list_files_recursively;
 /// The number of error lines that a failure message shows of each host's log file.
 const SHOWN_ERRORS: usize = 3;
 
-/// What is recorded of the cluster test that is running. Only one runs at a time.
+/// The transcript of the running cluster test. Cluster tests run one at a time.
 static RECORDING: Mutex<Option<Recording>> = Mutex::new(None);
 
 thread_local! {
@@ -70,7 +70,7 @@ pub fn skip_unless_root(purpose: &str) {
     }
 }
 
-/// Prints a measurement or a step of a long test at once, and adds it to the transcript.
+/// Prints a measurement or a step of a long test immediately, and adds it to the transcript.
 pub fn report_progress(text: &str) {
     if let Some(recording) = RECORDING.lock().unwrap().as_mut() {
         let _ = writeln!(recording.transcript, "# {text}");
@@ -80,6 +80,15 @@ pub fn report_progress(text: &str) {
         }
     }
     let _ = writeln!(std::io::stderr(), "    {text}");
+}
+
+/// Polls a condition every second until it holds, and fails after `seconds`.
+pub fn wait_until(what: &str, seconds: u64, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    while !holds() {
+        assert!(Instant::now() < deadline, "not within {seconds} s: {what}");
+        std::thread::sleep(Duration::from_secs(1));
+    }
 }
 
 /// Adds a command and its output to the transcript.
@@ -136,7 +145,7 @@ pub fn run_cluster_test(
 
 /// Creates the empty folder of a test, and returns it.
 fn start_recording(name: &str) -> PathBuf {
-    // The default hook prints a panic at once, far above the report that explains it.
+    // The default hook prints a panic immediately, far above the report that explains it.
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let default_hook = std::panic::take_hook();
@@ -182,7 +191,7 @@ fn describe_failure(recording: &Recording, panic_message: &str) -> String {
         }
     }
 
-    // An assertion on a command has its output already.
+    // A failed assertion on a command already includes the command's output.
     if !panic_message.contains(&recording.last_sdtd_command) {
         let command = &recording.last_sdtd_command;
         let _ = writeln!(report, "\nThe last sdtd command:\n{command}");

@@ -21,7 +21,7 @@ use sdtd_driver::drill::record::{LoadRecordEntry, LoadRecordHeader};
 
 use super::cli::{Cli, CommandOutput, RunningCommand, path_str};
 
-/// Messages a second, over all partitions.
+/// The load's total rate, in messages per second.
 const RATE: &str = "200";
 const PARTITIONS: &str = "6";
 /// How many messages each partition must acknowledge before, during and after the fault.
@@ -44,12 +44,12 @@ pub struct Load<'a> {
     running: Option<RunningCommand>,
     from: Option<u64>,
     to: Option<u64>,
-    stalls: bool,
 }
 
 /// How long writes may pause on an idle machine while instances restart one at a time, in ms.
 pub const ROLL_PAUSE_MS: u64 = 5_000;
-/// The same if an instance has died or is the only one: `zookeeper.session.timeout.ms`.
+/// How long writes may pause if an instance has died or has no peer:
+/// `zookeeper.session.timeout.ms`.
 pub const SESSION_TIMEOUT_MS: u64 = 18_000;
 
 /// Returns the factor by which a pause may exceed its limit, since the machine may be busy.
@@ -120,7 +120,6 @@ impl<'a> Load<'a> {
             running: Some(running),
             from: None,
             to: None,
-            stalls: false,
         };
         load.wait_for_acks(0);
         load
@@ -131,15 +130,9 @@ impl<'a> Load<'a> {
         self.from = Some(now());
     }
 
-    /// Marks its end. The cluster may recover from now on.
+    /// Marks the end of the fault or change. The cluster may recover from now on.
     pub fn mark_end(&mut self) {
         self.to = Some(now());
-    }
-
-    /// Declares that the fault stops writes, so that no acknowledgement is expected while it lasts.
-    #[allow(dead_code, reason = "for cases of the lab")]
-    pub fn allow_stall(&mut self) {
-        self.stalls = true;
     }
 
     /// Waits until each partition has acknowledged enough messages since this time.
@@ -250,9 +243,6 @@ impl<'a> Load<'a> {
         let mut args = [&args[..], &record_args, extra].concat();
         if self.from.is_some() && self.to.is_some() {
             args.extend(["--from", &from, "--to", &to]);
-        }
-        if self.stalls {
-            args.push("--stalls");
         }
 
         self.cli.run(&args)

@@ -1,4 +1,4 @@
-//! What tests share. Both test binaries include this module.
+//! Shared test helpers. Both test binaries include this module.
 
 #![allow(dead_code, reason = "each test binary uses a part of it")]
 

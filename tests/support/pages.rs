@@ -1,4 +1,4 @@
-//! Runs what the documents show: their commands, and the files that they tell the reader to write.
+//! Tests the documentation: runs its commands, and writes the files that it shows.
 
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::cli::{Cli, CommandOutput, RunningCommand};
 use super::dashboard::wait_for;
 
-/// The seconds after which [`with_sudo_answers`] gives up.
+/// The timeout of a script on a pseudo-terminal, in seconds.
 const SCRIPT_TIMEOUT: u64 = 600;
 
 /// Runs sdtd on a pseudo-terminal (with util-linux's `script`), and types an answer.

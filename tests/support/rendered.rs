@@ -51,7 +51,7 @@ impl Rendered {
         rendered
     }
 
-    /// Leaves out what belongs to other services, which have golden files of their own.
+    /// Leaves out the steps of other services, which have golden files of their own.
     pub fn only_service(self, service: &str) -> Self {
         let all = self.steps.into_iter().zip(self.services);
         let own = all.filter(|(step, owner)| {
@@ -64,7 +64,8 @@ impl Rendered {
     }
 
     /// Replaces each program by the name of its source, and cuts the script `ctl` down to the lines
-    /// that rendering has changed. They would be repeated in every golden file, and have their own tests.
+    /// that rendering has changed. The sources have their own tests, and would otherwise be
+    /// repeated in every golden file.
     pub fn without_program_sources(mut self, catalog: &Catalog) -> Self {
         let templates = project_path("templates");
         let mut programs = list_files_recursively(&templates);

@@ -1,4 +1,4 @@
-//! Service cases: each `<service>/cases/*.yaml` has a golden file with what its host gets.
+//! Service cases: each `<service>/cases/*.yaml` has a golden file with the steps for its host.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,7 @@ pub fn read_case(path: &Path) -> ServiceCase {
     serde_yaml::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
-/// Returns what a service puts on the host of a case, and how that differs on a local host.
+/// Renders a service's steps for the host of a case, and how the files differ on a local host.
 pub fn render_case(service: &str, case: &ServiceCase) -> String {
     let catalog = catalog();
     let cluster = cluster(&case.inventory, &catalog);

@@ -16,7 +16,7 @@ const PRIVATE_FOLDERS: [(&str, &str); 5] = [
     ("run", "/run"),
 ];
 
-/// The running servers. They are killed when this is dropped.
+/// The running servers. They are killed on drop.
 pub struct Servers {
     folder: tempfile::TempDir,
     port: u16,

@@ -10,12 +10,11 @@ use serde::Serialize;
 use tracing::debug;
 
 use sdtd_host::{ConnectedHosts, host_problem};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_run::Session;
+use sdtd_run::{RunError, Session};
 
 use crate::manifest::{FORMAT, Manifest};
 use crate::script_stream::ScriptStream;
@@ -76,9 +75,9 @@ impl fmt::Display for BackupLocation {
 /// A backup in a folder of backups: its name there, and its manifest.
 #[derive(Debug, Clone, Serialize)]
 pub struct StoredBackup {
-    /// The name of its folder.
+    /// The name of the backup's directory.
     pub name: String,
-    /// Its manifest.
+    /// The backup's manifest.
     #[serde(flatten)]
     pub manifest: Manifest,
 }
@@ -86,7 +85,7 @@ pub struct StoredBackup {
 /// A folder that holds backups, or the files of one backup, with the connection to its host.
 #[derive(Clone)]
 pub struct BackupFolder {
-    /// Where it is.
+    /// The folder's host and path.
     pub location: BackupLocation,
     hosts: ConnectedHosts,
 }
@@ -95,8 +94,8 @@ impl BackupFolder {
     /// Returns a handle for the folder at a location, without I/O.
     ///
     /// # Errors
-    /// When its host is not in the inventory, or is unreachable.
-    pub fn open(session: &Session, location: &BackupLocation) -> Result<Self, CommandFailure> {
+    /// When the folder's host is not in the inventory, or is unreachable.
+    pub fn open(session: &Session, location: &BackupLocation) -> Result<Self, RunError> {
         if let Some(host) = &location.host
             && !session.fleet.hosts().contains_key(host)
         {
@@ -106,11 +105,8 @@ impl BackupFolder {
                 .iter()
                 .find(|(name, _)| name == host);
             return Err(match missing {
-                Some((_, error)) => {
-                    CommandFailure::new(FailureKind::Unreachable, host_problem(host, error))
-                }
-                None => CommandFailure::new(
-                    FailureKind::Usage,
+                Some((_, error)) => RunError::unreachable(host_problem(host, error)),
+                None => RunError::InvalidRequest(
                     Problem::new(
                         ErrorCode::InvalidArgument,
                         format!("the inventory has no host `{host}`"),
@@ -180,7 +176,7 @@ impl BackupFolder {
     /// Reads the manifest in this folder; `None` if it has none.
     pub(crate) async fn read_manifest(&self) -> Result<Option<Manifest>, Problem> {
         let file = quote(&self.path_of(MANIFEST_FILE));
-        // The blank tells an empty file from a missing one.
+        // The leading space distinguishes an empty file from a missing one.
         let script = format!("[ -e {file} ] || exit 0\nprintf ' ' && cat {file}");
         let text = self.run_script("read", &script).await?;
         if text.is_empty() {
@@ -199,8 +195,8 @@ impl BackupFolder {
         Err(Problem::new(ErrorCode::BackupDamaged, cause))
     }
 
-    /// Creates the hidden folder for a new backup. Those that earlier runs have left are deleted
-    /// once nothing in them has changed for two days, since a younger one may be in use.
+    /// Creates the hidden folder for a new backup. Partial folders of earlier runs are deleted once
+    /// nothing in them has changed for two days, since a younger one may still be in use.
     pub(crate) async fn create_partial(&self, name: &str) -> Result<Self, Problem> {
         let partial = self.subfolder(&format!(".{name}.partial"));
         let script = format!(

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::id::{ClusterName, ServiceName};
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::records::unfinished_restores::UnfinishedRestores;
-use sdtd_run::Session;
+use sdtd_plan::UnfinishedRestores;
 use sdtd_run::verify::Prober;
+use sdtd_run::{RunError, Session};
 
 use crate::backup_folder::{BackupFolder, StoredBackup};
 use crate::data_summary::describe_counts;
@@ -24,37 +23,37 @@ use crate::store::{
     unless_interrupted,
 };
 
-/// What a backup holds, and what follows it.
+/// The selection, retention and verification of a new backup.
 #[derive(Debug, Clone, Default)]
 pub struct BackupOptions {
     /// The services to back up; all stores if empty.
     pub only: BTreeSet<ServiceName>,
     /// How many backups of the same cluster and `only` stay, including the new one; all if `None`.
     pub keep: Option<u32>,
-    /// Whether it is rehearsed before it counts. The caller must then hold the cluster's lock.
+    /// Whether a test restore precedes the commit. The caller must then hold the cluster's lock.
     pub rehearses: bool,
 }
 
 /// Dumps the selected stores into a new backup in `destination`, then deletes old backups beyond
-/// `options.keep`. Also returns why the backup lacks what it should have had.
+/// `options.keep`. Also returns the failures that have left gaps in the backup.
 ///
 /// # Errors
-/// When the folder fails, or all stores do. Nothing of the new backup stays then, and no old one is
-/// deleted.
+/// When the folder can't be written, or all stores fail. The new backup is then discarded, and no
+/// old backup is deleted.
 pub async fn create_backup(
     session: &Session,
     prober: &Prober,
     destination: &BackupFolder,
     options: &BackupOptions,
     unfinished: &UnfinishedRestores,
-) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
+) -> Result<(StoredBackup, Vec<Problem>), RunError> {
     let services = session.inventory.services.keys();
     let stores = services.filter(|name| is_store(session, name)).collect();
     let services = select_stores(stores, &options.only, "the inventory")?;
     let mut stores = Vec::new();
     for service in &services {
-        let instances = Vec::from_iter(prober.view.client_facing_instances(service));
-        // A service without any instance must fail as a store, and not be passed over.
+        let instances: Vec<_> = prober.view.client_facing_instances(service).collect();
+        // A service without any instance must fail as a store, and not be skipped silently.
         if has_dump_for_each(session, service) && !instances.is_empty() {
             for instance in instances {
                 stores.push(Store::open(session, prober, service, Some(&instance.id))?);
@@ -105,7 +104,7 @@ pub(crate) struct BackupDraft<'a> {
     backup: StoredBackup,
     /// The backups that the destination had before.
     earlier: Vec<StoredBackup>,
-    /// Why it lacks what it should have had.
+    /// The failures that have left gaps in the backup.
     pub failures: Vec<Problem>,
 }
 
@@ -136,14 +135,14 @@ impl<'a> BackupDraft<'a> {
         })
     }
 
-    /// Dumps stores in their order. One that fails becomes a gap, unless all do.
-    pub async fn dump_stores(&mut self, stores: Vec<Store<'_>>) -> Result<(), CommandFailure> {
+    /// Dumps stores in their order. A failed store becomes a gap; it is an error if all fail.
+    pub async fn dump_stores(&mut self, stores: Vec<Store<'_>>) -> Result<(), RunError> {
         let session = self.session;
         let mut ready = Vec::new();
         for mut store in stores {
-            // Positions are read before any dump, so that none is ahead of the saved data.
+            // Fetch committed offsets before any dump, so that none is ahead of the saved data.
             if let StoreAccess::Topics(topics) = &mut store.access {
-                let reading = async { Ok(topics.read_positions().await) };
+                let reading = async { Ok(topics.fetch_committed_offsets().await) };
                 if let Err(problem) = unless_interrupted(session, reading).await? {
                     self.add_failure(store.service, about_store(&store, problem));
                     continue;
@@ -157,15 +156,12 @@ impl<'a> BackupDraft<'a> {
             unless_interrupted(session, self.dump_store(&store)).await?;
         }
         if self.backup.manifest.stores.is_empty() {
-            return Err(CommandFailure::of_problems(
-                FailureKind::Failed,
-                std::mem::take(&mut self.failures),
-            ));
+            return Err(RunError::Failed(std::mem::take(&mut self.failures)));
         }
         Ok(())
     }
 
-    /// Fails only if the folder does.
+    /// Fails only if the backup folder can't be written. A failure of the store becomes a gap.
     async fn dump_store(&mut self, store: &Store<'_>) -> Result<(), Problem> {
         let (session, service) = (self.session, store.service);
         let files = StoreFiles::new(&self.partial, service, &session.events);
@@ -203,8 +199,8 @@ impl<'a> BackupDraft<'a> {
         Ok(())
     }
 
-    /// Rehearses the restore of all stores. One that fails keeps its files, but becomes a gap.
-    async fn rehearse(&mut self, prober: &Prober) -> Result<(), CommandFailure> {
+    /// Rehearses the restore of all stores. A store that fails keeps its files, but becomes a gap.
+    async fn rehearse(&mut self, prober: &Prober) -> Result<(), RunError> {
         let manifest = self.backup.manifest.clone();
         let restore =
             PreparedRestore::check(self.session, prober.clone(), self.partial.clone(), manifest)
@@ -247,11 +243,11 @@ impl<'a> BackupDraft<'a> {
         self.failures.push(problem);
     }
 
-    /// Gives the backup its name, or deletes it if `filled` is a failure.
+    /// Commits the backup under its final name, or deletes it if `filled` is a failure.
     pub async fn finish(
         self,
-        filled: Result<(), CommandFailure>,
-    ) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
+        filled: Result<(), RunError>,
+    ) -> Result<(StoredBackup, Vec<Problem>), RunError> {
         let complete = self.destination.subfolder(&self.backup.name);
         let committed = match filled {
             Ok(()) => self
@@ -263,7 +259,7 @@ impl<'a> BackupDraft<'a> {
         };
 
         if let Err(failure) = committed {
-            // A later backup deletes what this can't.
+            // If this deletion fails, a later backup removes the partial folder.
             if let Err(problem) = self.partial.delete().await {
                 debug!(cause = %problem.cause, "could not delete a partial backup");
             }
@@ -280,7 +276,7 @@ fn about_store(store: &Store<'_>, problem: Problem) -> Problem {
     }
 }
 
-/// Returns a new backup's name and time. Names count seconds, so it may have to wait for the next.
+/// Returns a new backup's name and time. Waits for the next second if the name is already taken.
 async fn choose_name(session: &Session, earlier: &[StoredBackup]) -> (String, u64) {
     loop {
         let time = unix_time_seconds();
@@ -315,10 +311,10 @@ fn list_other_data(session: &Session) -> Vec<&ServiceName> {
 }
 
 /// Returns the old backups to delete so that the newest `keep` of this cluster and selection stay;
-/// none without `keep`. One that the user has renamed, or a link to one, is never among them.
+/// none without `keep`. Backups that the user has renamed, and symlinks, are never deleted.
 ///
-/// A backup is only deleted for `keep` newer ones that have all that it has. So those that lack a
-/// store never push out one that has it, and don't pile up either.
+/// A backup is only deleted if `keep` newer backups are at least as complete. So backups that lack
+/// a store never evict a backup that has the store, and they don't pile up either.
 fn backups_to_delete<'a>(
     earlier: &'a [StoredBackup],
     new: &Manifest,
@@ -390,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_lacks_a_store_only_pushes_out_its_like() {
+    fn incomplete_backup_never_evicts_a_more_complete_one() {
         let earlier = [
             backup("c-19700101T000001Z", 1, &[]),
             backup("c-19700101T000002Z", 2, &["db"]),

@@ -1,4 +1,4 @@
-//! Counts and digests, by which a dump is compared with what a store gives back.
+//! Counts and digests, by which a dump is compared with the data read back from a store.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,22 @@ use sdtd_model::text_for_people::{group_digits, join_first};
 /// The number of records in each table, topic or folder of a store, by its name.
 pub type RecordCounts = BTreeMap<String, u64>;
 
-/// What a dump or a store has in each table, topic or folder.
+/// The record counts and digests of each table, topic or folder in a dump or a store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataSummary {
-    /// The numbers of records.
+    /// The number of records in each table, topic or folder.
     pub counts: RecordCounts,
-    /// The digests of their content. They detect accidents, not forgeries. Each is a sum modulo
-    /// 2^64, so that a store may give its records in any order, and some can be taken out again.
+    /// Digests of the records' content, which detect corruption but not tampering. Each is a sum
+    /// modulo 2^64, so it is independent of the records' order, and records can be subtracted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub digests: BTreeMap<String, u64>,
-    /// How many of the records the store may delete by itself at any time. No digest has these.
+    /// How many of the records may expire at any time. The digests exclude these records.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub expiring: RecordCounts,
 }
 
 impl DataSummary {
-    /// Adds records to those of a name.
+    /// Adds a count and a digest to the entry of a table, topic or folder.
     pub(crate) fn add_records(&mut self, name: &str, count: u64, digest: Option<u64>) {
         *self.counts.entry(name.to_owned()).or_default() += count;
         if let Some(digest) = digest {
@@ -43,7 +43,7 @@ impl DataSummary {
         }
     }
 
-    /// Returns what remains without some of the records.
+    /// Returns this summary with the records of `gone` subtracted.
     pub(crate) fn without(&self, gone: &Self) -> Self {
         let mut rest = self.clone();
         for (name, count) in &mut rest.counts {
@@ -55,8 +55,8 @@ impl DataSummary {
         rest
     }
 
-    /// Returns a line for each name under which `found` has something else. Names that only `found`
-    /// has are ignored, and one that it lacks is empty.
+    /// Returns a line for each entry whose count or digest differs in `found`. Entries that only
+    /// `found` has are ignored, and an entry that `found` lacks counts as empty.
     pub(crate) fn list_differences(&self, found: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         for (name, expected) in &self.counts {

@@ -18,11 +18,11 @@ use crate::backup_folder::BackupFolder;
 use crate::manifest::DumpFile;
 use crate::script_stream::ScriptStream;
 
-/// The least time between two events about the progress of a store.
+/// The minimum time between two events about the progress of a store.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// The fewest bytes that are reported. With fewer, the time goes into starting scripts, and a line
-/// such as `10 B copied` says nothing.
-const LEAST_PROGRESS: u64 = 1 << 20;
+/// The number of bytes below which no progress is reported. Until then, the time goes into starting
+/// scripts, and a line such as `10 B copied` says nothing.
+const MIN_PROGRESS_BYTES: u64 = 1 << 20;
 
 /// One service's compressed files in a backup. Whatever passes through them counts as its progress.
 #[derive(Clone)]
@@ -109,7 +109,9 @@ impl StoreFiles {
     fn add_progress(&self, bytes: usize) {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         progress.bytes += bytes as u64;
-        if progress.bytes >= LEAST_PROGRESS && progress.reported_at.elapsed() >= PROGRESS_INTERVAL {
+        if progress.bytes >= MIN_PROGRESS_BYTES
+            && progress.reported_at.elapsed() >= PROGRESS_INTERVAL
+        {
             progress.reported_at = Instant::now();
             self.events.emit(EventKind::BackupProgress {
                 service: self.service.to_string(),
@@ -130,14 +132,14 @@ pub(crate) struct DumpWriter {
 }
 
 impl DumpWriter {
-    /// Appends bytes to the file. Returns false once it takes no more; [`Self::finish`] says why.
+    /// Appends bytes to the file. Returns false once writing has failed; [`Self::finish`] says why.
     pub async fn write_chunk(&mut self, chunk: &[u8]) -> bool {
         // Compressing into memory can't fail.
         let _ = self.encoder.write_all(chunk);
         self.send_compressed().await
     }
 
-    /// Ends the file, waits until it is on the disk, and returns its entry for the manifest.
+    /// Closes the file, waits until it is synced, and returns its entry for the manifest.
     pub async fn finish(mut self) -> Result<DumpFile, Problem> {
         let _ = self.encoder.try_finish();
         self.send_compressed().await;
@@ -168,7 +170,7 @@ pub(crate) struct DumpReader {
 }
 
 impl DumpReader {
-    /// Returns the next bytes, which may be none yet; `None` after the end.
+    /// Returns the next bytes, which may be an empty chunk; `None` after the end.
     pub async fn read_chunk(&mut self) -> Result<Option<Vec<u8>>, Problem> {
         let Some(mut stream) = self.stream.take() else {
             return Ok(None);

@@ -1,5 +1,5 @@
-# Enters the folder of backups, and creates it if it is missing. Where a disk is not mounted, the backups would fill
-# the one below it, which is often an SD card.
+# Changes into the backup directory, and creates it if it is missing. Refuses if the backup disk is not mounted: the
+# backups would then fill the file system that has the mount point, which is often an SD card.
 # shellcheck shell=sh disable=SC2154 # `folder` is set above
 folder=${folder%/}
 parent=${folder%/*}

@@ -1,4 +1,4 @@
-//! A store whose hook dumps, restores and counts its data. `docs/extend/backups.md` has the protocol.
+//! A store whose hook dumps, restores and counts its data. See `docs/extend/backups.md`.
 
 use std::cmp::Reverse;
 use std::slice;
@@ -26,7 +26,7 @@ pub(crate) struct HookStore<'a> {
     pub session: &'a Session,
     pub prober: &'a Prober,
     pub service: &'a ServiceName,
-    /// The only instance, if each has data of its own.
+    /// The instance to dump or restore, if each instance has data of its own.
     pub instance: Option<&'a InstanceId>,
     pub spec: &'a BackupSpec,
 }
@@ -137,7 +137,7 @@ impl HookStore<'_> {
             let report = self
                 .feed_hook(instance, "stage", files, slice::from_ref(file))
                 .await?;
-            // An earlier hook takes any word that it does not know for `count`.
+            // The hook of an older sdtd treats any unknown action as `count`.
             if !report.is_staged {
                 let cause = format!("the backup hook of {} can't stage a dump", instance.id);
                 return Err(Problem::new(ErrorCode::StoreFailed, cause)
@@ -157,8 +157,8 @@ impl HookStore<'_> {
         Ok(())
     }
 
-    /// Tells each instance that another store has gone back to `time`, in seconds since 1970, if
-    /// the hook asks for that.
+    /// Notifies each instance that another store was restored to `time`, in seconds since 1970, if
+    /// the hook's descriptor sets `rewinds`.
     pub async fn rewind(&self, time: u64) -> Result<(), Problem> {
         for instance in self.candidates().filter(|_| self.spec.rewinds) {
             self.run_hook(instance, &format!("rewind {time}")).await?;
@@ -166,8 +166,8 @@ impl HookStore<'_> {
         Ok(())
     }
 
-    /// Replaces the data of each target, and returns the problems of those that then lack
-    /// `expected`. One that fails does not keep the others from getting theirs.
+    /// Replaces the data of each target, and returns a problem for each target whose data then
+    /// differ from `expected`. A failed target does not stop the restore of the others.
     pub async fn replace(
         &self,
         files: &StoreFiles,
@@ -202,7 +202,7 @@ impl HookStore<'_> {
             return Ok(differences);
         };
 
-        // A swap that fails has changed nothing, but its answer may only have been lost.
+        // A failed swap changes nothing, but the swap may have succeeded and its response be lost.
         if let (RestoreMethod::Swap, [instance]) = (self.spec.restore_by, &targets[..]) {
             match self.compare_instance(instance, expected).await {
                 Ok(()) => return Ok(failures),
@@ -215,7 +215,7 @@ impl HookStore<'_> {
         Err(ReplaceFailure::Partial(failures))
     }
 
-    /// Dumps an instance to nowhere, for the counts and digests, and compares these.
+    /// Dumps an instance to /dev/null to get its counts and digests, and compares them.
     async fn compare_instance(
         &self,
         instance: &InstanceView,
@@ -256,8 +256,8 @@ impl HookStore<'_> {
     /// Returns all instances if each needs the data, or else the first usable one.
     async fn find_restore_targets(&self) -> Result<Vec<&InstanceView>, Problem> {
         if self.spec.restore_on_each {
-            // Also unhealthy ones: an instance can be so because it lacks what another one has got
-            // already.
+            // Include unhealthy instances: an instance may be unhealthy just because it lacks data
+            // that another instance has already been given.
             return Ok(self.candidates().collect());
         }
         let (mut instances, reasons) = self.find_usable_instances().await;

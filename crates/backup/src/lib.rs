@@ -1,14 +1,14 @@
 //! Backups of the data that services store, their rehearsal and their restore. See
 //! `docs/guides/backup.md`.
 //!
-//! 1. A store is a service with a backup hook, or one with topics. Its dump fits other hosts, and
-//!    another number of them.
+//! 1. A store is a service with a backup hook, or one with topics. Its dump can be restored on
+//!    other hosts, and on another number of hosts.
 //! 2. Dumps are streams from a host through this machine to a file. None is held in memory.
-//! 3. A backup gets its name only when it is written, and names all that it lacks. One that lacks a
-//!    store never takes the place of one that has it.
+//! 3. A backup gets its final name only when it is fully written, and lists all its gaps. A backup
+//!    that lacks a store never evicts one that has it.
 //! 4. The counts and digests in the manifest are those of the dump, not those of the running store.
-//! 5. A restore replaces nothing before every store has loaded its dump beside its data, and given
-//!    the same records back.
+//! 5. A restore replaces nothing before every store has loaded its dump beside its data, and the
+//!    same records were read back.
 //!
 //! [`create_backup`] writes a backup into a [`BackupFolder`], and its [`Manifest`] says what is in
 //! it. A restore begins with a [`PreparedRestore`], which has checked the files and can rehearse
@@ -16,8 +16,8 @@
 //!
 //! Both work on a `Store`, of which there are three kinds: `hook_store` runs a service's hook,
 //! `sharded_store` runs it on all instances, and `topic_store` is a client of the service's driver.
-//! Hooks and files alike are shell scripts whose input or
-//! output is a stream (`script_stream`), so a folder may be on this machine or on a host.
+//! Hooks and files alike are shell scripts whose input or output is a stream (`script_stream`), so
+//! a folder may be on this machine or on a host.
 
 mod backup_folder;
 mod backup_run;
@@ -42,5 +42,5 @@ pub use backup_run::{BackupOptions, create_backup};
 pub use data_summary::describe_counts;
 pub use manifest::{BackupGap, Manifest};
 pub use prepared_restore::PreparedRestore;
-pub use restore_run::{RestoreOptions, RestoreReport, StoreState};
+pub use restore_run::{RestoreError, RestoreOptions, RestoreReport, StoreState};
 pub use store_clients::StoreClients;

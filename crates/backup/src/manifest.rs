@@ -21,18 +21,18 @@ pub(crate) const FORMAT: u32 = 2;
 pub struct Manifest {
     /// The version of the format.
     pub format: u32,
-    /// The cluster from which it was made.
+    /// The cluster from which the backup was made.
     pub cluster: ClusterName,
-    /// When it began, in seconds since 1970.
+    /// When the backup began, in seconds since 1970.
     pub time: u64,
-    /// The services to which the user limited it; empty if it has all stores.
+    /// The services to which the user limited the backup; empty if it has all stores.
     pub only: BTreeSet<ServiceName>,
     /// The stores, in the order in which they were dumped.
     pub stores: Vec<StoreDump>,
-    /// What it lacks.
+    /// The data that the backup lacks.
     #[serde(default)]
     pub gaps: Vec<BackupGap>,
-    /// Whether it was rehearsed when it was made. What failed then is among the gaps.
+    /// Whether a test restore was made at creation. Stores that failed it are among the gaps.
     #[serde(default)]
     pub is_rehearsed: bool,
 }
@@ -40,11 +40,11 @@ pub struct Manifest {
 /// Something that a backup lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupGap {
-    /// The service that has it.
+    /// The service whose data are missing.
     pub service: ServiceName,
-    /// What it is, and why, in a sentence that names the service.
+    /// Which data are missing and why, in a sentence that names the service.
     pub cause: String,
-    /// Whether the backup should have had it. Otherwise backups can't hold such a thing.
+    /// Whether the gap is due to a failure. Otherwise backups don't support this kind of data.
     pub is_failure: bool,
 }
 
@@ -75,22 +75,22 @@ impl Manifest {
 /// The manifest's entry for one store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreDump {
-    /// The service.
+    /// The service that was dumped.
     pub service: ServiceName,
-    /// The instance, if each has data of its own.
+    /// The instance that was dumped, if each instance has data of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceId>,
-    /// Its version.
+    /// The service's version at the time of the dump.
     pub version: String,
-    /// What the files hold.
+    /// The record counts and digests of the dump.
     #[serde(flatten)]
     pub summary: DataSummary,
-    /// The files.
+    /// The dump's files.
     pub content: DumpContent,
 }
 
 impl StoreDump {
-    /// Returns the name of its instance, or else of its service.
+    /// Returns the name of the dumped instance, or else of the service.
     #[must_use]
     pub fn name(&self) -> String {
         match &self.instance {
@@ -130,17 +130,17 @@ pub enum DumpContent {
 /// The dump of one topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicDump {
-    /// Its partitions, replicas and settings.
+    /// The topic's partition count, replication factor and config.
     pub definition: DesiredTopic,
-    /// Its messages.
+    /// The file with the topic's messages.
     pub file: DumpFile,
     /// For each group and partition, how many of the file's messages the group has read. That is
-    /// its offset after a restore.
+    /// the group's committed offset after a restore.
     pub positions: BTreeMap<String, BTreeMap<i32, i64>>,
-    /// The texts that groups have committed with their positions, by group and partition.
+    /// The metadata that groups have committed with their offsets, by group and partition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub position_metadata: BTreeMap<String, BTreeMap<i32, String>>,
-    /// The time of its oldest message that has one, in milliseconds since 1970.
+    /// The oldest timestamp among the topic's messages, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_ms: Option<i64>,
     /// Whether a restore gives each message the offset that it had: all partitions begin at 0 and
@@ -151,10 +151,10 @@ pub struct TopicDump {
 /// A compressed file of a backup, with its size and checksum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DumpFile {
-    /// Its name in the backup's folder.
+    /// The file's name in the backup's folder.
     pub name: String,
-    /// Its size in bytes.
+    /// The compressed size in bytes.
     pub size: u64,
-    /// Its SHA-256 in hexadecimal digits.
+    /// The SHA-256 of the compressed file, in hexadecimal.
     pub sha256: String,
 }

@@ -2,24 +2,36 @@
 
 use std::time::Instant;
 
+use base64::DecodeError;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use sdtd_driver::JsonBytes;
 use sdtd_driver::messaging::{MessageContent, QueuedMessage, StoredMessage};
+use sdtd_driver::{InvalidBase64, JsonBytes};
 
 /// A message as it is stored. The value of a header is in base64 too.
 #[derive(Serialize, Deserialize)]
 struct MessageLine {
     partition: i32,
-    /// Only for people: a restored message gets a new offset.
+    /// The original offset, for information only: a restored message gets a new offset.
     offset: i64,
     timestamp: i64,
     key: Option<String>,
     value: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     headers: Vec<(JsonBytes, Option<String>)>,
+}
+
+/// Why a line of a dump is not a message.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MessageLineError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    HeaderName(#[from] InvalidBase64),
+    #[error(transparent)]
+    Payload(#[from] DecodeError),
 }
 
 /// Appends a message to a buffer as one line.
@@ -42,8 +54,8 @@ pub(crate) fn append_message_line(buffer: &mut Vec<u8>, message: &StoredMessage)
 }
 
 /// Parses a line as a message for its original partition; the error says what is wrong with it.
-pub(crate) fn parse_message_line(line: &[u8]) -> Result<QueuedMessage, String> {
-    let line: MessageLine = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+pub(crate) fn parse_message_line(line: &[u8]) -> Result<QueuedMessage, MessageLineError> {
+    let line: MessageLine = serde_json::from_slice(line)?;
     let mut headers = Vec::new();
     for (name, value) in line.headers {
         headers.push((name.decode()?, decode_bytes(value)?));
@@ -64,9 +76,9 @@ fn encode_bytes(bytes: Option<&Bytes>) -> Option<String> {
     bytes.map(|bytes| BASE64_STANDARD.encode(bytes))
 }
 
-fn decode_bytes(text: Option<String>) -> Result<Option<Bytes>, String> {
+fn decode_bytes(text: Option<String>) -> Result<Option<Bytes>, DecodeError> {
     let decoded = text.map(|text| BASE64_STANDARD.decode(text)).transpose();
-    Ok(decoded.map_err(|error| error.to_string())?.map(Bytes::from))
+    Ok(decoded?.map(Bytes::from))
 }
 
 #[cfg(test)]
@@ -74,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_missing_and_binary_parts_stay_what_they_are() {
+    fn empty_null_and_binary_fields_round_trip() {
         let content = MessageContent {
             key: Some(Bytes::new()),
             value: None,

@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_run::Session;
 use sdtd_run::verify::Prober;
+use sdtd_run::{RunError, Session};
 
 use crate::backup_folder::BackupFolder;
 use crate::data_summary::{RecordCounts, describe_counts};
@@ -22,8 +21,8 @@ use crate::store::{Store, StoreAccess, emit_step, select_stores, unless_interrup
 pub struct PreparedRestore {
     /// The backup's folder.
     pub folder: BackupFolder,
-    /// Its manifest, with only the selected stores, in the order in which they are restored. The
-    /// dump of an instance names the instance that gets it.
+    /// The backup's manifest, with only the selected stores, in the order in which they are
+    /// restored. The dump of an instance names the instance that it is restored to.
     pub manifest: Manifest,
     pub(crate) session: Session,
     pub(crate) prober: Prober,
@@ -40,10 +39,10 @@ impl PreparedRestore {
         prober: Prober,
         source: &BackupFolder,
         only: &BTreeSet<ServiceName>,
-    ) -> Result<Self, CommandFailure> {
+    ) -> Result<Self, RunError> {
         let (folder, mut manifest) = find_backup(session, source, only).await?;
         let stores: BTreeSet<_> = manifest.stores.iter().map(|dump| &dump.service).collect();
-        select_stores(Vec::from_iter(stores), only, "the backup")?;
+        select_stores(stores.into_iter().collect(), only, "the backup")?;
 
         manifest
             .stores
@@ -63,8 +62,8 @@ impl PreparedRestore {
         prober: Prober,
         folder: BackupFolder,
         mut manifest: Manifest,
-    ) -> Result<Self, CommandFailure> {
-        let as_usage_error = |problem| CommandFailure::new(FailureKind::Usage, problem);
+    ) -> Result<Self, RunError> {
+        let as_usage_error = RunError::InvalidRequest;
         manifest.stores = assign_instances(manifest.stores, &prober).map_err(as_usage_error)?;
         let restore = Self {
             folder,
@@ -87,12 +86,12 @@ impl PreparedRestore {
         Ok(restore)
     }
 
-    /// Warns of what a restore of topics can't give back as it was. Returns the topics whose
+    /// Warns of the properties that a restore of topics can't preserve. Returns the topics whose
     /// messages are older than their retention.
     ///
     /// # Errors
-    /// When the brokers don't answer.
-    pub async fn warn_of_changes(&self) -> Result<Vec<String>, CommandFailure> {
+    /// When the brokers don't respond.
+    pub async fn warn_of_changes(&self) -> Result<Vec<String>, RunError> {
         let mut expiring = Vec::new();
         for dump in &self.manifest.stores {
             if let (StoreAccess::Topics(store), DumpContent::Topics(topics)) =
@@ -115,9 +114,7 @@ impl PreparedRestore {
     ///
     /// # Errors
     /// When a store is not available.
-    pub async fn find_present_data(
-        &self,
-    ) -> Result<BTreeMap<String, RecordCounts>, CommandFailure> {
+    pub async fn find_present_data(&self) -> Result<BTreeMap<String, RecordCounts>, RunError> {
         let mut present = BTreeMap::new();
         for dump in &self.manifest.stores {
             present.extend(self.count_present_data(dump).await?);
@@ -128,7 +125,7 @@ impl PreparedRestore {
     pub(crate) async fn count_present_data(
         &self,
         dump: &StoreDump,
-    ) -> Result<Vec<(String, RecordCounts)>, CommandFailure> {
+    ) -> Result<Vec<(String, RecordCounts)>, RunError> {
         let store = self.open_store(dump)?;
         let mut present = unless_interrupted(&self.session, store.count_records()).await?;
         present.retain(|(_, counts)| counts.values().any(|count| *count > 0));
@@ -140,7 +137,7 @@ impl PreparedRestore {
     ///
     /// # Errors
     /// When the run is interrupted.
-    pub async fn rehearse(&self) -> Result<Vec<(ServiceName, Problem)>, CommandFailure> {
+    pub async fn rehearse(&self) -> Result<Vec<(ServiceName, Problem)>, RunError> {
         self.session.events.emit_phase("rehearsal");
         let mut problems = Vec::new();
         for dump in &self.manifest.stores {
@@ -167,7 +164,7 @@ impl PreparedRestore {
         &self,
         store: &Store<'_>,
         dump: &StoreDump,
-    ) -> Result<Result<(), Problem>, CommandFailure> {
+    ) -> Result<Result<(), Problem>, RunError> {
         let files = self.files_of(dump);
         let staged =
             unless_interrupted(&self.session, async { Ok(store.stage(&files, dump).await) })
@@ -184,7 +181,7 @@ impl PreparedRestore {
         Ok(staged)
     }
 
-    /// Deletes what a store has staged. If that fails it only takes space, until the next restore.
+    /// Deletes a store's staged data. After a failure, they waste space until the next restore.
     pub(crate) async fn discard_staged(&self, store: &Store<'_>) {
         if let Err(problem) = store.discard_staged().await {
             let help = "the next restore or `sdtd backup --verify` deletes the trial copy";
@@ -214,20 +211,22 @@ impl PreparedRestore {
     }
 }
 
-/// Gives each dump of an instance to the same instance, or else to another one of its service that
-/// gets none. An empty dump for which there is no instance is left out.
+/// Assigns each instance's dump to the same instance, or else to an instance of its service that
+/// has no dump. An empty dump for which there is no instance is left out.
 fn assign_instances(mut dumps: Vec<StoreDump>, prober: &Prober) -> Result<Vec<StoreDump>, Problem> {
     let mut taken: BTreeSet<InstanceId> = dumps
         .iter()
         .filter_map(|dump| dump.instance.clone())
         .collect();
-    let is_homeless = |dump: &StoreDump| match &dump.instance {
+    let has_unknown_instance = |dump: &StoreDump| match &dump.instance {
         Some(id) => prober.view.members.iter().all(|member| member.id != *id),
         None => false,
     };
-    dumps.retain(|dump| !is_homeless(dump) || dump.summary.counts.values().any(|count| *count > 0));
+    dumps.retain(|dump| {
+        !has_unknown_instance(dump) || dump.summary.counts.values().any(|count| *count > 0)
+    });
 
-    for dump in dumps.iter_mut().filter(|dump| is_homeless(dump)) {
+    for dump in dumps.iter_mut().filter(|dump| has_unknown_instance(dump)) {
         let free = prober
             .view
             .instances_of_service(&dump.service)
@@ -253,12 +252,12 @@ fn assign_instances(mut dumps: Vec<StoreDump>, prober: &Prober) -> Result<Vec<St
 }
 
 /// Returns `source` if it is a backup, else this cluster's newest one in it that has all of `only`.
-/// One in which such a store has failed is only taken if there is no other.
+/// A backup in which a selected store has failed is only chosen if there is no other.
 async fn find_backup(
     session: &Session,
     source: &BackupFolder,
     only: &BTreeSet<ServiceName>,
-) -> Result<(BackupFolder, Manifest), CommandFailure> {
+) -> Result<(BackupFolder, Manifest), RunError> {
     if let Some(manifest) = source.read_manifest().await? {
         return Ok((source.clone(), manifest));
     }
@@ -282,7 +281,7 @@ async fn find_backup(
              own folder"
         );
         let problem = Problem::new(ErrorCode::BackupNotFound, cause).with_help(help);
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
+        return Err(RunError::InvalidRequest(problem));
     };
 
     let complete = backups.iter().rfind(|backup| {

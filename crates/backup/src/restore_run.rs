@@ -1,13 +1,13 @@
 //! Replaces the stores' data by those of a backup.
 //!
-//! 1. Each store loads its dump beside its data, while its clients still run. If one can't, no
-//!    store is changed.
+//! 1. Each store loads its dump beside its data, while its clients still run. If that fails for
+//!    any store, no store is changed.
 //! 2. The clients stop. Only then is it known whether a store has data, and who else uses it.
-//! 3. The data of the stores that can't swap are saved on this machine, until all has ended well.
+//! 3. The data of the stores that can't swap are saved on this machine, until all succeeds.
 //!    If the backup lacks a part of a store, that store's data are always saved, and kept.
-//! 4. One store after another is replaced and compared. Meanwhile the hosts note that it is
-//!    unfinished. An interruption waits for the end of a store, and a failure does not stop the
-//!    others.
+//! 4. One store after another is replaced and compared. Meanwhile a marker on the hosts records the
+//!    unfinished restore. An interruption waits for the end of a store, and a failure does not stop
+//!    the other stores.
 
 use std::path::Path;
 
@@ -16,12 +16,11 @@ use tracing::debug;
 use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_catalog::hook_environment;
 use sdtd_host::lock::ClusterLock;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::event::{Outcome, Problem, describe_problems};
 use sdtd_model::format::shell::quote;
-use sdtd_plan::hosts::paths::HostPaths;
-use sdtd_plan::records::unfinished_restores::{UnfinishedRestore, UnfinishedRestores};
+use sdtd_plan::{HostPaths, UnfinishedRestore, UnfinishedRestores};
+use sdtd_run::RunError;
 
 use crate::backup_folder::BackupFolder;
 use crate::backup_run::BackupDraft;
@@ -33,11 +32,11 @@ use crate::store::{Store, StoreAccess, emit_step, interruption, unless_interrupt
 use crate::store_clients::StoreClients;
 use crate::store_results::ReplaceFailure;
 
-/// What a restore may do, and what it finds.
+/// The options of a restore, and the state that earlier restores have left.
 pub struct RestoreOptions<'a> {
-    /// Whether stores may have data.
+    /// Whether existing data in the stores may be replaced.
     pub may_replace: bool,
-    /// The folder of this machine in which those data are saved. The one above it must exist.
+    /// The local directory in which the replaced data are saved first. Its parent must exist.
     pub folder_for_saved_data: &'a Path,
     /// The earlier restores that have not ended.
     pub unfinished: UnfinishedRestores,
@@ -46,21 +45,38 @@ pub struct RestoreOptions<'a> {
 /// Which data a store has after a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoreState {
-    /// Those that it had before.
+    /// The store still has its earlier data.
     Unchanged,
-    /// Those of the backup.
+    /// The store has the backup's data.
     Restored,
-    /// Perhaps only a part of either.
+    /// The store may have only a part of the earlier data or of the backup's.
     Partial,
+}
+
+/// Why a restore failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The restore was refused, interrupted, or could not load a store.
+    #[error(transparent)]
+    Run(#[from] RunError),
+    /// All stores were loaded, but their data differ from the backup or could not be compared.
+    #[error("{}", describe_problems(.0))]
+    Unverified(Vec<Problem>),
+}
+
+impl From<Problem> for RestoreError {
+    fn from(problem: Problem) -> Self {
+        Self::Run(problem.into())
+    }
 }
 
 /// How a restore has ended.
 pub struct RestoreReport {
-    /// Its failure, if it has one.
-    pub result: Result<(), CommandFailure>,
+    /// Whether the restore has succeeded, or why it has failed.
+    pub result: Result<(), RestoreError>,
     /// The state of each store of the manifest, in its order.
     pub states: Vec<StoreState>,
-    /// The backup of what stores had before, if it is still needed.
+    /// The safety backup of the replaced data, if it is still needed.
     pub saved: Option<BackupFolder>,
     /// Whether clients may have been stopped. None is started again.
     pub has_stopped_clients: bool,
@@ -98,13 +114,13 @@ impl PreparedRestore {
         run.report.result = Box::pin(run.take_steps(lock, clients)).await;
 
         for dump in &run.staged {
-            // It was opened before, to be staged.
+            // This store was already opened for staging, so no error is expected.
             if let Ok(store) = self.open_store(dump) {
                 self.discard_staged(&store).await;
             }
         }
 
-        // The saved data stay only if a store has changed, and may lack some of them now.
+        // Keep the safety backup only if a store has changed and may now lack some of its data.
         let mut report = run.report;
         let is_complete = !self
             .manifest
@@ -131,7 +147,7 @@ impl PreparedRestore {
     #[must_use]
     pub fn refuse_present_data(
         present: impl IntoIterator<Item = (String, RecordCounts)>,
-    ) -> CommandFailure {
+    ) -> RunError {
         let lines = present
             .into_iter()
             .map(|(name, counts)| format!("{name} has {}", describe_counts(&counts)));
@@ -141,7 +157,7 @@ impl PreparedRestore {
                 "add `--replace` if they may be lost, such as those that apps have written since \
                  the deploy",
             );
-        CommandFailure::new(FailureKind::Refused, problem)
+        RunError::refused(problem)
     }
 }
 
@@ -158,7 +174,7 @@ impl<'a> RestoreRun<'a> {
         &mut self,
         lock: &ClusterLock,
         clients: &StoreClients,
-    ) -> Result<(), CommandFailure> {
+    ) -> Result<(), RestoreError> {
         self.stage_dumps().await?;
 
         self.report.has_stopped_clients = true;
@@ -193,7 +209,7 @@ impl<'a> RestoreRun<'a> {
         }
     }
 
-    async fn stage_dumps(&mut self) -> Result<(), CommandFailure> {
+    async fn stage_dumps(&mut self) -> Result<(), RunError> {
         let restore = self.restore;
         restore.session.events.emit_phase("rehearsal");
         let mut problems = Vec::new();
@@ -215,7 +231,7 @@ impl<'a> RestoreRun<'a> {
 
             self.staged.push(dump);
             problems.extend(restore.stage(&store, dump).await?.err());
-            // Its space is needed for the real load.
+            // The real load needs the disk space of the trial copy.
             if store.restore_method() == RestoreMethod::Rehearsal {
                 restore.discard_staged(&store).await;
                 self.staged.pop();
@@ -229,12 +245,12 @@ impl<'a> RestoreRun<'a> {
             Some(help) => format!("{help}; `--only` restores the other stores"),
             None => "`--only` restores the other stores".to_owned(),
         });
-        Err(CommandFailure::of_problems(FailureKind::Failed, problems))
+        Err(RunError::Failed(problems))
     }
 
     /// Fails if others use a store, or if it has data that may not be replaced. Returns the dumps
     /// of the stores whose data must be saved.
-    async fn check_present_data(&self) -> Result<Vec<&'a StoreDump>, CommandFailure> {
+    async fn check_present_data(&self) -> Result<Vec<&'a StoreDump>, RunError> {
         let restore = self.restore;
         let mut to_save = Vec::new();
         for dump in &restore.manifest.stores {
@@ -262,7 +278,7 @@ impl<'a> RestoreRun<'a> {
         Ok(to_save)
     }
 
-    async fn save_present_data(&mut self, dumps: &[&'a StoreDump]) -> Result<(), CommandFailure> {
+    async fn save_present_data(&mut self, dumps: &[&'a StoreDump]) -> Result<(), RunError> {
         if dumps.is_empty() {
             return Ok(());
         }
@@ -284,14 +300,11 @@ impl<'a> RestoreRun<'a> {
             !of_service.all(|dump| self.restore.is_incomplete(dump) && draft.has_dump(service))
         });
         if filled.is_ok() && is_blocking {
-            filled = Err(CommandFailure::of_problems(
-                FailureKind::Failed,
-                std::mem::take(&mut draft.failures),
-            ));
+            filled = Err(RunError::Failed(std::mem::take(&mut draft.failures)));
         }
 
         let (backup, _) = draft.finish(filled).await.map_err(|mut failure| {
-            if failure.kind == FailureKind::Failed {
+            if let RunError::Failed(problems) = &mut failure {
                 let problem = Problem::new(
                     ErrorCode::StoreFailed,
                     "the data that are to be replaced can't be saved first",
@@ -300,7 +313,7 @@ impl<'a> RestoreRun<'a> {
                     "make room for them in {}, or delete yourself what can't be read",
                     folder.location
                 );
-                failure.problems.push(problem.with_help(help));
+                problems.push(problem.with_help(help));
             }
             failure
         })?;
@@ -308,20 +321,21 @@ impl<'a> RestoreRun<'a> {
         Ok(())
     }
 
-    async fn replace_stores(&mut self) -> Result<(), CommandFailure> {
+    async fn replace_stores(&mut self) -> Result<(), RestoreError> {
         let restore = self.restore;
         let session = &restore.session;
         session.events.emit_phase("restore");
-        let mut failure = CommandFailure::of_problems(FailureKind::Unverified, Vec::new());
+        let mut all_problems = Vec::new();
 
         for (index, dump) in restore.manifest.stores.iter().enumerate() {
             if session.stop.is_requested() {
-                failure.kind = FailureKind::Interrupted;
-                failure.problems.extend(interruption().problems);
-                break;
+                all_problems.extend(interruption().to_problems());
+                return Err(RunError::Interrupted(all_problems).into());
             }
             let store = restore.open_store(dump)?;
-            let earlier = self.note_beginning(dump, store.restore_method()).await?;
+            let earlier = self
+                .mark_restore_started(dump, store.restore_method())
+                .await?;
 
             let (state, problems) = match store.replace(&restore.files_of(dump), dump).await {
                 Ok(differences) => (StoreState::Restored, differences),
@@ -335,9 +349,7 @@ impl<'a> RestoreRun<'a> {
                 "the restore of a store has ended"
             );
             self.report.states[index] = state;
-            if state != StoreState::Restored {
-                failure.kind = FailureKind::Failed;
-            } else if problems.is_empty() {
+            if state == StoreState::Restored && problems.is_empty() {
                 let detail = Some(describe_counts(&dump.summary.counts));
                 emit_step(
                     session,
@@ -346,9 +358,9 @@ impl<'a> RestoreRun<'a> {
                     Outcome::Ok { detail },
                 );
             }
-            failure.problems.extend(problems);
+            all_problems.extend(problems);
 
-            // A partial store keeps its note. An unchanged one is as unfinished as it was before.
+            // A partial store keeps its marker. An unchanged store gets its earlier marker back.
             if state != StoreState::Partial {
                 self.options.unfinished.remove(&dump.service);
                 if state == StoreState::Unchanged
@@ -356,26 +368,29 @@ impl<'a> RestoreRun<'a> {
                 {
                     self.options.unfinished.insert(dump.service.clone(), entry);
                 }
-                failure.problems.extend(self.write_unfinished().await.err());
+                all_problems.extend(self.write_unfinished().await.err());
             }
         }
 
-        if failure.problems.is_empty() {
+        let is_restored = |state: &StoreState| *state == StoreState::Restored;
+        if all_problems.is_empty() {
             Ok(())
+        } else if self.report.states.iter().all(is_restored) {
+            Err(RestoreError::Unverified(all_problems))
         } else {
-            Err(failure)
+            Err(RunError::Failed(all_problems).into())
         }
     }
 
-    /// Notes on all hosts that a store is being replaced. Returns what was noted of it before.
-    async fn note_beginning(
+    /// Records on all hosts that a store is being replaced. Returns the store's earlier marker.
+    async fn mark_restore_started(
         &mut self,
         dump: &StoreDump,
         method: RestoreMethod,
     ) -> Result<Option<UnfinishedRestore>, Problem> {
         let earlier = self.options.unfinished.get(&dump.service).cloned();
 
-        // After a restore that was cut off, this run has only saved what that one left.
+        // Keep an interrupted restore's safety backup: this run has only saved partial data.
         let saved_earlier = earlier.as_ref().and_then(|earlier| earlier.saved.clone());
         let saved_now = match &self.report.saved {
             Some(folder) if method != RestoreMethod::Swap => Some(folder.location.to_string()),
@@ -409,8 +424,8 @@ impl<'a> RestoreRun<'a> {
                 format!("printf %s {text} >{file}.new && sync {file}.new && mv {file}.new {file}")
             };
 
-            // What a store has loaded may still be in the page cache. It is durable before the
-            // note says that the restore has ended.
+            // The restored data may still be in the page cache. Sync them before the marker says
+            // that the restore has ended.
             let members = self.restore.prober.view.members.iter();
             let folders = members
                 .filter(|member| &member.id.host == name)
@@ -419,7 +434,8 @@ impl<'a> RestoreRun<'a> {
             let folders: String = folders.map(|path| format!(" {}/.", quote(path))).collect();
             let script = format!(
                 "for folder in {state}{folders}; do \
-                 [ ! -d \"$folder\" ] || sync -f \"$folder\" || exit; done; {change} && sync {state}"
+                 if [ -d \"$folder\" ]; then sync -f \"$folder\" || exit; fi; done; \
+                 {change} && sync {state}"
             );
 
             let failure = Problem::new(

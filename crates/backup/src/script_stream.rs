@@ -7,8 +7,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::task::JoinHandle;
 use tracing::debug;
 
-use sdtd_host::{BoxedExit, BoxedReader, BoxedWriter, LocalMachine, RemoteHost};
-use sdtd_host::{RunningCommand, remedy_for_message};
+use sdtd_host::{
+    BoxedExit, BoxedReader, BoxedWriter, LocalMachine, RemoteHost, RunningCommand,
+    remedy_for_message,
+};
 use sdtd_model::event::Problem;
 
 use crate::data_summary::DataSummary;
@@ -16,10 +18,10 @@ use crate::data_summary::DataSummary;
 /// The line after which a script's own output begins. A login may print lines before it.
 const OUTPUT_MARK: &str = "@sdtd-output";
 /// How long a script may run if its host never notices that sdtd has ended.
-const LIFETIME: Duration = Duration::from_secs(48 * 3600);
+const MAX_LIFETIME: Duration = Duration::from_secs(48 * 3600);
 /// How long a script whose output is read may print nothing.
-const LONGEST_SILENCE: Duration = Duration::from_secs(1800);
-/// The most bytes that are read at once.
+const READ_TIMEOUT: Duration = Duration::from_secs(1800);
+/// The size of the read buffer.
 const CHUNK_BYTES: usize = 64 << 10;
 /// How many lines of a failed script's error output are shown.
 const LOG_LINES: usize = 12;
@@ -85,7 +87,7 @@ pub(crate) struct ScriptStream {
     output: BufReader<BoxedReader>,
     report: JoinHandle<ScriptReport>,
     end: BoxedExit,
-    /// Says what fails if the script does; the reason is added.
+    /// The problem to report if the script fails, to which the reason is appended.
     failure: Problem,
     /// Whether the script has stopped reading before its input ended.
     has_refused_input: bool,
@@ -101,7 +103,7 @@ impl ScriptStream {
     ) -> Result<Self, Problem> {
         let script = format!("echo {OUTPUT_MARK}\n{script}");
         let started = match host {
-            Some(host) => host.start_streaming_script(&script, LIFETIME).await,
+            Some(host) => host.start_streaming_script(&script, MAX_LIFETIME).await,
             None => LocalMachine.spawn_command(&script),
         };
         let RunningCommand {
@@ -130,7 +132,7 @@ impl ScriptStream {
     /// Returns the next bytes of the script's output; `None` at its end.
     pub async fn read_chunk(&mut self) -> Result<Option<Vec<u8>>, Problem> {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        match tokio::time::timeout(LONGEST_SILENCE, self.output.read_buf(&mut chunk)).await {
+        match tokio::time::timeout(READ_TIMEOUT, self.output.read_buf(&mut chunk)).await {
             Ok(Ok(length)) => Ok((length > 0).then_some(chunk)),
             Ok(Err(error)) => Err(with_reason(&self.failure, &error.to_string())),
             Err(_) => Err(with_reason(&self.failure, "no data for 30 minutes")),
@@ -152,7 +154,7 @@ impl ScriptStream {
             debug!(%error, "could not close a script's input");
         }
         drop(self.input);
-        // The script can't end while its output is full.
+        // Drain stdout, or a full pipe would keep the script from exiting.
         if let Err(error) = tokio::io::copy(&mut self.output, &mut tokio::io::sink()).await {
             debug!(%error, "could not read the rest of a script's output");
         }

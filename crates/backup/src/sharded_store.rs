@@ -1,6 +1,6 @@
 //! A store that spreads its data over its instances, so that a dump has a part from each of them.
 //!
-//! 1. All instances dump at the same time. One that fails costs only the data without another copy.
+//! 1. All instances dump concurrently. If one fails, the backup lacks only its unreplicated data.
 //! 2. One instance gets all parts back, merges them, and hands the data to the others.
 //! 3. Replicas may differ while clients write, so only that instance knows what the merged parts
 //!    hold. Its report, not the manifest, is compared with what the instances count afterwards.
@@ -18,7 +18,7 @@ use crate::hook_store::HookStore;
 use crate::manifest::{DumpContent, DumpFile};
 use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
 
-/// How many of the tables that a missing instance costs are named.
+/// How many missing hosts, and how many of their tables, a message lists.
 const MAX_NAMED: usize = 20;
 
 /// A running service whose backup hook is `sharded`.
@@ -27,7 +27,7 @@ pub(crate) struct ShardedStore<'a> {
 }
 
 impl ShardedStore<'_> {
-    /// Dumps all usable instances. Fails if none gives its part, or if the folder fails.
+    /// Dumps all usable instances. Fails if all of them fail, or the folder can't be written.
     pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
         let (instances, mut reasons) = self.hook.find_usable_instances().await;
         let results = join_all(instances.iter().map(async |instance| {

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use sdtd_catalog::ServiceDescriptor;
 use sdtd_catalog::descriptor::RestoreMethod;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_run::Session;
 use sdtd_run::verify::Prober;
+use sdtd_run::{RunError, Session};
 
 use crate::data_summary::RecordCounts;
 use crate::dump_file::StoreFiles;
@@ -45,7 +44,9 @@ impl<'a> Store<'a> {
         instance: Option<&'a InstanceId>,
     ) -> Result<Self, Problem> {
         let descriptor = descriptor_of(session, service);
-        let access = if let Some(spec) = descriptor.and_then(|one| one.backup.as_ref()) {
+        let access = if let Some(spec) =
+            descriptor.and_then(|descriptor| descriptor.backup.as_ref())
+        {
             let hook = HookStore {
                 session,
                 prober,
@@ -58,7 +59,7 @@ impl<'a> Store<'a> {
             } else {
                 StoreAccess::Hook(hook)
             }
-        } else if let Some(action) = descriptor.and_then(|one| one.topics.as_ref()) {
+        } else if let Some(action) = descriptor.and_then(|descriptor| descriptor.topics.as_ref()) {
             StoreAccess::Topics(Box::new(TopicStore::new(session, prober, service, action)?))
         } else {
             let cause = format!("the inventory has no store `{service}`");
@@ -71,12 +72,14 @@ impl<'a> Store<'a> {
         Ok(Self {
             service,
             instance,
-            version: first.map(|one| one.version.clone()).unwrap_or_default(),
+            version: first
+                .map(|member| member.version.clone())
+                .unwrap_or_default(),
             access,
         })
     }
 
-    /// Returns the name of its instance, or else of its service.
+    /// Returns the name of the store's instance, or else of its service.
     pub fn name(&self) -> String {
         match self.instance {
             Some(instance) => instance.to_string(),
@@ -84,9 +87,9 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// Returns the sort key of dumps: first the stores of programs' positions, and topics last. So
-    /// no position is ahead of the data that a program has written, or of the messages that it
-    /// reads.
+    /// Returns the sort key of dumps: first the stores that hold programs' offsets and checkpoints,
+    /// and topics last. So no saved offset is ahead of the data that a program has written, or of
+    /// the messages that it reads.
     pub fn dump_rank(&self) -> u8 {
         match &self.access {
             StoreAccess::Hook(store) if store.spec.dump_first => 0,
@@ -128,7 +131,7 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// Deletes what was staged, and what a swap has put aside.
+    /// Deletes the staged data, and the old data that a swap has put aside.
     pub async fn discard_staged(&self) -> Result<(), Problem> {
         match &self.access {
             StoreAccess::Hook(store) => store.discard_staged().await,
@@ -211,20 +214,21 @@ pub(crate) fn select_stores<'a>(
     mut stores: Vec<&'a ServiceName>,
     only: &BTreeSet<ServiceName>,
     owner: &str,
-) -> Result<Vec<&'a ServiceName>, CommandFailure> {
+) -> Result<Vec<&'a ServiceName>, RunError> {
     if stores.is_empty() {
         let cause = format!("{owner} has no service whose data can be backed up");
         let problem = Problem::new(ErrorCode::NoServiceForCommand, cause);
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
+        return Err(RunError::InvalidRequest(problem));
     }
     if let Some(name) = only.iter().find(|name| !stores.contains(name)) {
-        let names = Vec::from_iter(stores.iter().map(|store| store.as_str())).join(", ");
+        let names: Vec<&str> = stores.iter().map(|store| store.as_str()).collect();
+        let names = names.join(", ");
         let problem = Problem::new(
             ErrorCode::InvalidArgument,
             format!("{owner} has no store `{name}`"),
         )
         .with_help(format!("it has {names}"));
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
+        return Err(RunError::InvalidRequest(problem));
     }
 
     stores.retain(|name| only.is_empty() || only.contains(*name));
@@ -235,17 +239,14 @@ pub(crate) fn select_stores<'a>(
 pub(crate) async fn unless_interrupted<T>(
     session: &Session,
     work: impl Future<Output = Result<T, Problem>>,
-) -> Result<T, CommandFailure> {
+) -> Result<T, RunError> {
     tokio::select! {
         result = Box::pin(work) => Ok(result?),
         () = session.stop.wait_until_requested() => Err(interruption()),
     }
 }
 
-pub(crate) fn interruption() -> CommandFailure {
-    CommandFailure::from_cause(
-        FailureKind::Interrupted,
-        ErrorCode::Interrupted,
-        "the run was interrupted",
-    )
+pub(crate) fn interruption() -> RunError {
+    let problem = Problem::new(ErrorCode::Interrupted, "the run was interrupted");
+    RunError::Interrupted(vec![problem])
 }

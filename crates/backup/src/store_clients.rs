@@ -12,13 +12,12 @@
 use std::collections::BTreeSet;
 
 use sdtd_host::lock::ClusterLock;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::operations::start_stop::InstanceSelection;
-use sdtd_plan_model::job_model::{JobAction, JobStart, JobState};
-use sdtd_run::observe::jobs::observe_jobs;
+use sdtd_plan::InstanceSelection;
+use sdtd_plan_model::{JobAction, JobStart, JobState};
+use sdtd_run::observe::observe_jobs;
 use sdtd_run::prepare::{PackagePolicy, RequestedAction, prepare_plan};
-use sdtd_run::{Observed, Session};
+use sdtd_run::{Observed, RunError, Session};
 
 use crate::manifest::{DumpContent, Manifest};
 use crate::store::{has_dump_for_each, is_store};
@@ -39,12 +38,12 @@ impl StoreClients {
     /// Finds the services that need a backup's stores, and asks the engines for their jobs.
     ///
     /// # Errors
-    /// When the engine of a job does not answer.
+    /// When the engine of a job does not respond.
     pub async fn find(
         session: &Session,
         observed: &Observed,
         manifest: &Manifest,
-    ) -> Result<Self, CommandFailure> {
+    ) -> Result<Self, RunError> {
         let view = session.cluster_view(observed);
         let mut affected: BTreeSet<_> = manifest.stores.iter().map(|dump| &dump.service).collect();
         let mut services = Vec::new();
@@ -69,9 +68,10 @@ impl StoreClients {
         Ok(Self {
             services,
             jobs: find_unfinished_jobs(session, observed).await?,
-            job_start: match has_topics {
-                true => JobStart::Fresh,
-                false => JobStart::Resume,
+            job_start: if has_topics {
+                JobStart::Fresh
+            } else {
+                JobStart::Resume
             },
             instances: InstanceSelection(instances),
         })
@@ -80,8 +80,8 @@ impl StoreClients {
     /// Stops the services, and then the jobs.
     ///
     /// # Errors
-    /// When one does not stop.
-    pub async fn stop(&self, session: &Session, lock: &ClusterLock) -> Result<(), CommandFailure> {
+    /// When a service or job does not stop.
+    pub async fn stop(&self, session: &Session, lock: &ClusterLock) -> Result<(), RunError> {
         // An empty selection would mean all instances.
         if !self.instances.0.is_empty() {
             apply_action(session, lock, RequestedAction::Stop(self.instances.clone())).await?;
@@ -92,11 +92,11 @@ impl StoreClients {
         Ok(())
     }
 
-    /// Starts the jobs, and then the services. One that fails does not keep the others back.
+    /// Starts the jobs, and then the services. A failure does not keep the others from starting.
     ///
     /// # Errors
-    /// When any does not become ready.
-    pub async fn start(&self, session: &Session, lock: &ClusterLock) -> Result<(), CommandFailure> {
+    /// When a job or service does not become ready.
+    pub async fn start(&self, session: &Session, lock: &ClusterLock) -> Result<(), RunError> {
         let mut result = Ok(());
         for job in &self.jobs {
             let desired = Box::new(session.inventory.jobs[job].clone());
@@ -116,7 +116,7 @@ impl StoreClients {
 async fn find_unfinished_jobs(
     session: &Session,
     observed: &Observed,
-) -> Result<Vec<JobName>, CommandFailure> {
+) -> Result<Vec<JobName>, RunError> {
     let mut names = Vec::new();
     if session.inventory.jobs.is_empty() {
         return Ok(names);
@@ -147,7 +147,7 @@ async fn apply_action(
     session: &Session,
     lock: &ClusterLock,
     action: RequestedAction,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let quiet = session.without_events();
     let prepared = prepare_plan(&quiet, &action.into(), PackagePolicy::OnlyName).await?;
     if prepared.plan.is_empty() {
@@ -165,11 +165,9 @@ async fn apply_action(
         return Ok(());
     }
     let on_hosts = report.failed.into_values().flatten();
-    Err(CommandFailure::of_problems(
-        match report.interrupted {
-            true => FailureKind::Interrupted,
-            false => FailureKind::Failed,
-        },
-        on_hosts.chain(report.general).collect(),
-    ))
+    let problems = on_hosts.chain(report.general).collect();
+    if report.interrupted {
+        return Err(RunError::Interrupted(problems));
+    }
+    Err(RunError::Failed(problems))
 }

@@ -1,4 +1,4 @@
-//! What the dump and the load of any kind of store give.
+//! The results of dumping and restoring, which all kinds of stores share.
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -10,21 +10,21 @@ use crate::manifest::DumpContent;
 pub(crate) struct DumpedData {
     pub content: DumpContent,
     pub summary: DataSummary,
-    /// What a backup can't hold.
+    /// Descriptions of data that backups don't support.
     pub omissions: Vec<String>,
-    /// Why parts that it should hold are missing.
+    /// The failures that have left gaps in the dump.
     pub failures: Vec<Problem>,
 }
 
 /// Why a store does not have the data of a dump.
 pub(crate) enum ReplaceFailure {
-    /// It still has its own.
+    /// The store still has its earlier data.
     Unchanged(Problem),
-    /// It may have only a part of either.
+    /// The store may have only a part of the earlier data or of the dump's.
     Partial(Vec<Problem>),
 }
 
-/// Fails unless what a store gives back is what it was given. `name` says in the error what it is.
+/// Fails unless the data read back from a store match those loaded. `name` is for the error.
 pub(crate) fn compare_data(
     name: &str,
     expected: &DataSummary,

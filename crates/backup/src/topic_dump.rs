@@ -1,11 +1,11 @@
 //! Writes topics to the files of a backup.
 //!
-//! 1. The positions of groups are read before all dumps, so a restored group may repeat messages,
-//!    but skips none.
-//! 2. Restored partitions begin at offset 0 and have no gaps. So a position becomes the number of
-//!    messages before it.
+//! 1. The committed offsets of consumer groups are fetched before all dumps, so a restored group
+//!    may reprocess messages, but skips none.
+//! 2. Restored partitions begin at offset 0 and have no gaps. So a committed offset is translated
+//!    to the number of dumped messages before it.
 //! 3. Committed messages are saved even where an open transaction hides them from consumers.
-//! 4. A topic that can't be read does not cost the others.
+//! 4. A topic that can't be read does not stop the dump of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
@@ -26,8 +26,8 @@ use crate::message_line::append_message_line;
 use crate::store_results::DumpedData;
 use crate::topic_store::TopicStore;
 
-/// The end of the topic settings that name brokers during a move of replicas.
-const THROTTLE_SETTINGS: &str = ".throttled.replicas";
+/// The suffix of the topic configs that list the throttled replicas during a reassignment.
+const THROTTLE_CONFIG_SUFFIX: &str = ".throttled.replicas";
 
 impl TopicStore<'_> {
     /// Writes each selected topic to a file.
@@ -44,7 +44,7 @@ impl TopicStore<'_> {
             .list_topics(self.request)
             .await?;
 
-        // The service keeps the positions in a topic of its own.
+        // Committed offsets are stored in an internal topic, whose partitions may be offline.
         let mut failures = Vec::new();
         let internal = topics
             .iter()
@@ -61,13 +61,13 @@ impl TopicStore<'_> {
         let mut summary = DataSummary::default();
         for (number, topic) in topics
             .iter()
-            .filter(|one| self.is_selected(one))
+            .filter(|topic| self.is_selected(topic))
             .enumerate()
         {
             let name = &topic.name;
             let mut tally = MessageTally::new(name, &self.groups);
-            // Not by its name, which can be too long for a file, or differ from another only in
-            // case.
+            // Files are numbered, because a topic's name can be too long for a file name, or differ
+            // from another only in case.
             let part = format!("topic-{number}");
             debug!(topic = name, part, "dumping a topic");
             let file = match self.dump_topic(name, files, &part, &mut tally).await {
@@ -89,7 +89,7 @@ impl TopicStore<'_> {
             let dump = TopicDump {
                 file,
                 definition: definition_of(topic),
-                positions: tally.translated_positions(),
+                positions: tally.translated_offsets(),
                 position_metadata: metadata_of(name, &self.groups),
                 oldest_ms: tally.oldest_ms,
                 keeps_offsets: !tally.has_gaps && !shortened.contains(name),
@@ -144,7 +144,7 @@ impl TopicStore<'_> {
             consumed = consumed.and(rest);
         }
 
-        // If the file takes no more, its task says why.
+        // If writing has failed, the writer's task returns the error below.
         let _ = sink.flush();
         drop(sink);
 
@@ -158,7 +158,7 @@ impl TopicStore<'_> {
 /// Throttles are left out: they name the brokers of a move, which a restore does not have.
 fn definition_of(topic: &TopicInfo) -> DesiredTopic {
     let mut config = topic.config.clone();
-    config.retain(|key, _| !key.ends_with(THROTTLE_SETTINGS));
+    config.retain(|key, _| !key.ends_with(THROTTLE_CONFIG_SUFFIX));
     DesiredTopic {
         partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
         replication: i16::try_from(topic.replication).unwrap_or(i16::MAX),
@@ -166,7 +166,7 @@ fn definition_of(topic: &TopicInfo) -> DesiredTopic {
     }
 }
 
-/// Returns the texts that groups have committed in a topic, by group and partition.
+/// Returns the metadata of the committed offsets in a topic, by group and partition.
 fn metadata_of(topic: &str, groups: &[ConsumerGroup]) -> BTreeMap<String, BTreeMap<i32, String>> {
     let mut all: BTreeMap<String, BTreeMap<i32, String>> = BTreeMap::new();
     for group in groups {
@@ -186,14 +186,14 @@ struct GroupPosition {
     messages_before: i64,
 }
 
-/// Counts the dumped messages of a topic: all, and those before each group's position.
+/// Counts the dumped messages of a topic: all, and those before each group's committed offset.
 struct MessageTally {
     /// The number of messages in each partition.
     counts: BTreeMap<i32, u64>,
     /// Whether any message gets another offset in a restore.
     has_gaps: bool,
     oldest_ms: Option<i64>,
-    /// The positions in each partition.
+    /// The groups' committed offsets in each partition.
     positions: BTreeMap<i32, Vec<GroupPosition>>,
 }
 
@@ -232,7 +232,7 @@ impl MessageTally {
     }
 
     /// Returns the offsets that the groups have in the restored topic, by group and partition.
-    fn translated_positions(&self) -> BTreeMap<String, BTreeMap<i32, i64>> {
+    fn translated_offsets(&self) -> BTreeMap<String, BTreeMap<i32, i64>> {
         let mut groups: BTreeMap<String, BTreeMap<i32, i64>> = BTreeMap::new();
         for (partition, positions) in &self.positions {
             for position in positions {
@@ -286,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions_skip_deleted_messages_and_gaps() {
+    fn committed_offsets_are_translated_across_deleted_messages_and_gaps() {
         let group = |name: &str, offset: i64| ConsumerGroup {
             name: name.to_owned(),
             committed: [
@@ -301,7 +301,7 @@ mod tests {
         for (partition, offset) in [(1, 100), (0, 0), (1, 101), (1, 104), (1, 106)] {
             tally.add_message(partition, offset);
         }
-        let positions = tally.translated_positions();
+        let positions = tally.translated_offsets();
         assert_eq!((tally.total(), tally.has_gaps), (5, true));
         for (name, offset) in [("behind", 0), ("amid", 2), ("done", 4)] {
             assert_eq!(positions[name], BTreeMap::from([(1, offset)]), "{name}");

@@ -4,8 +4,8 @@
 //!    and compared, and only then gets its own settings.
 //! 2. Topics can't be renamed. So each is first loaded under another name, as a trial, and later
 //!    deleted, created and loaded again.
-//! 3. A topic gets its groups' positions before the next is touched, so that one which fails does
-//!    not cost the others.
+//! 3. A topic's committed offsets are restored before the next topic is touched, so that a failed
+//!    topic does not affect the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -35,7 +35,7 @@ use crate::topic_store::{STAGED_PREFIX, TopicStore};
 /// The topic setting with the number of replicas that a write needs.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 /// How long no message may arrive before a topic counts as unused.
-const QUIET_FOR: Duration = Duration::from_secs(2);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 type TopicDumps = BTreeMap<String, TopicDump>;
 
@@ -62,7 +62,7 @@ impl TopicStore<'_> {
             .await
     }
 
-    /// Replaces the topics of the dumps, and sets their groups' positions. Other topics stay.
+    /// Replaces the topics of the dumps, and restores their committed offsets. Other topics stay.
     pub async fn replace(
         &self,
         files: &StoreFiles,
@@ -77,7 +77,7 @@ impl TopicStore<'_> {
                     .await
             };
             match replaced.await {
-                Ok(()) => group_failures.extend(self.restore_positions(name, dump).await),
+                Ok(()) => group_failures.extend(self.restore_committed_offsets(name, dump).await),
                 Err(problem) => failures.push(about_topic(name, problem)),
             }
         }
@@ -112,7 +112,7 @@ impl TopicStore<'_> {
         )
     }
 
-    /// Creates a topic, writes the messages of a file to it, and fails unless it gives them back.
+    /// Creates a topic, writes the messages of a file to it, and verifies them by reading back.
     async fn load_topic(
         &self,
         name: &str,
@@ -122,13 +122,13 @@ impl TopicStore<'_> {
     ) -> Result<(), Problem> {
         debug!(topic = name, file = file.name, "loading a topic");
 
-        // Only the number of replicas that a write needs stays, beside the settings of rule 1.
+        // While loading, keep only `min.insync.replicas`, plus the settings of rule 1.
         let mut while_loading = definition.clone();
         while_loading.config.retain(|key, _| key == MIN_IN_SYNC);
         while_loading
             .config
             .extend(self.driver.require_topics()?.loading_settings(self.request));
-        // A topic that was just deleted can be in the way for a moment.
+        // Retry, because the deletion of the old topic may not be complete yet.
         self.retry_until_time_limit(async || {
             self.ensure_topic(name, &while_loading, &TopicKeys::new())
                 .await
@@ -163,7 +163,7 @@ impl TopicStore<'_> {
         }
         let compared = compare_data("its partitions", &expected, &found);
 
-        // A topic with few replicas is created with `MIN_IN_SYNC`, which this one may not have had.
+        // A topic with few replicas is created with `MIN_IN_SYNC`, which the original may lack.
         let temporary = while_loading.config.into_keys();
         let temporary = temporary.chain([MIN_IN_SYNC.to_owned()]).collect();
         let temporary = TopicKeys::from([(name.to_owned(), temporary)]);
@@ -189,8 +189,8 @@ impl TopicStore<'_> {
         Ok(())
     }
 
-    /// Sets the positions of all groups in a topic, and returns the problems of those that refuse.
-    async fn restore_positions(&self, topic: &str, dump: &TopicDump) -> Vec<Problem> {
+    /// Commits the saved offsets of all groups in a topic, and returns a problem per failed group.
+    async fn restore_committed_offsets(&self, topic: &str, dump: &TopicDump) -> Vec<Problem> {
         let mut problems = Vec::new();
         for (group, positions) in &dump.positions {
             let offsets: PartitionOffsets = positions
@@ -254,11 +254,11 @@ impl TopicStore<'_> {
             }
             debug!(?users, "waiting until the topics are unused");
             earlier_ends = Some(ends);
-            tokio::time::sleep(QUIET_FOR).await;
+            tokio::time::sleep(QUIET_PERIOD).await;
         }
     }
 
-    /// Returns warnings of what a restore can't give back as it was.
+    /// Returns warnings about the properties that a restore can't preserve.
     pub async fn list_restore_warnings(
         &self,
         dumps: &TopicDumps,
@@ -303,7 +303,7 @@ impl TopicStore<'_> {
         Ok(warnings)
     }
 
-    /// Returns the topics that have messages which are too old to stay. The backup began at `time`,
+    /// Returns the topics that have messages older than the retention. The backup began at `time`,
     /// in seconds since 1970.
     pub async fn list_expiring_topics(
         &self,
@@ -312,7 +312,7 @@ impl TopicStore<'_> {
     ) -> Result<Vec<String>, Problem> {
         let mut names = Vec::new();
         for (name, dump) in dumps {
-            // Backups of format 1 don't say, but no message is younger than its backup.
+            // Format 1 has no `oldest_ms`, but every message is at least as old as the backup.
             let oldest_s = dump
                 .oldest_ms
                 .map_or(time, |oldest| oldest.unsigned_abs() / 1000);
@@ -342,7 +342,7 @@ fn about_topic(name: &str, problem: Problem) -> Problem {
     }
 }
 
-/// Describes the members of a group that reads one of the topics, or whose positions are restored.
+/// Describes the members of a group that reads one of the topics, or whose offsets are restored.
 fn describe_members(group: &ConsumerGroup, dumps: &TopicDumps) -> Vec<String> {
     let assigned = group.members.iter().flat_map(|member| &member.partitions);
     let uses_topics = assigned
@@ -410,7 +410,7 @@ impl MessageSink for MessageDigests {
         ControlFlow::Continue(())
     }
 
-    /// What a note would tell shows in the comparison.
+    /// Notes are ignored: any missing message shows in the comparison of the digests.
     fn show_note(&mut self, _text: &str) {}
 }
 
@@ -436,7 +436,8 @@ async fn send_messages(
 
         let lines = text[..last_break].split(|byte| *byte == b'\n');
         let batch: Result<Vec<_>, _> = lines.map(parse_message_line).collect();
-        let batch = batch.map_err(|reason| files.damage_problem(&file.name, &reason))?;
+        let batch =
+            batch.map_err(|reason| files.damage_problem(&file.name, &reason.to_string()))?;
         for message in &batch {
             digests.add_message(message.partition.unwrap_or_default(), &message.content);
         }
@@ -449,17 +450,17 @@ async fn send_messages(
 }
 
 /// Adapts a saved topic to the cluster. The inventory's values win, except that no partition is
-/// dropped. A topic that it does not list gets no more replicas than there are brokers.
+/// dropped. An unlisted topic gets no more replicas than there are brokers.
 fn fit_definition(
     saved: &DesiredTopic,
     in_inventory: Option<&DesiredTopic>,
     broker_count: usize,
 ) -> DesiredTopic {
     let mut fitted = saved.clone();
-    let most_replicas = i16::try_from(broker_count).unwrap_or(i16::MAX);
+    let max_replicas = i16::try_from(broker_count).unwrap_or(i16::MAX);
     fitted.replication = match in_inventory {
         Some(wanted) => wanted.replication,
-        None => saved.replication.min(most_replicas),
+        None => saved.replication.min(max_replicas),
     };
     // With another number of replicas, the saved minimum may never be reached.
     if fitted.replication != saved.replication {

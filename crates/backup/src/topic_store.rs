@@ -22,8 +22,8 @@ use sdtd_run::verify::Prober;
 use crate::data_summary::RecordCounts;
 
 /// How long a partition may be unavailable, and a group may keep members that have stopped.
-const SERVICE_WITHIN: Duration = Duration::from_secs(60);
-/// The beginning of the names of the topics in which a load is tried.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The name prefix of the temporary topics for a test restore.
 pub(crate) const STAGED_PREFIX: &str = "sdtd-staged-";
 
 /// The topics and consumer groups of a running service.
@@ -33,9 +33,9 @@ pub(crate) struct TopicStore<'a> {
     pub request: DriverRequest<'a>,
     pub client: Arc<dyn MessageClient>,
     pub broker_count: usize,
-    /// The groups with the positions that a dump stores.
+    /// The groups with the committed offsets that a dump stores.
     pub groups: Vec<ConsumerGroup>,
-    /// The topics to which dumps and counts are limited; `None` for all of the users'.
+    /// The topics to which dumps and counts are limited; `None` for all non-internal topics.
     pub only: Option<BTreeSet<String>>,
 }
 
@@ -67,8 +67,8 @@ impl<'a> TopicStore<'a> {
         })
     }
 
-    /// Fetches the positions of all consumer groups, and keeps them for a later dump.
-    pub async fn read_positions(&mut self) -> Result<(), Problem> {
+    /// Fetches the committed offsets of all consumer groups, and keeps them for a later dump.
+    pub async fn fetch_committed_offsets(&mut self) -> Result<(), Problem> {
         let samples = self.sample_leaders().await?.into_iter();
         self.groups = samples.flat_map(|sample| sample.groups).collect();
         Ok(())
@@ -85,7 +85,7 @@ impl<'a> TopicStore<'a> {
     }
 
     /// Asks the brokers for the number of offsets in each selected topic. It fails if a partition
-    /// does not tell, since that would pass for an empty one.
+    /// is unavailable, since that partition would otherwise count as empty.
     pub async fn count_records(&self) -> Result<RecordCounts, Problem> {
         self.retry_until_time_limit(async || self.count_records_once().await)
             .await
@@ -143,7 +143,7 @@ impl<'a> TopicStore<'a> {
         Ok(samples)
     }
 
-    /// Repeats a request every second until it succeeds. After the time limit, it returns the last
+    /// Retries a request every second until it succeeds. After the time limit, it returns the last
     /// error.
     pub async fn retry_until_time_limit<T>(
         &self,
@@ -161,6 +161,6 @@ impl<'a> TopicStore<'a> {
 
     /// Returns the time limit for requests to the service, which `--patience` multiplies.
     pub fn time_limit(&self) -> Duration {
-        SERVICE_WITHIN * self.session.config.patience
+        SERVICE_TIMEOUT * self.session.config.patience
     }
 }

@@ -1,4 +1,4 @@
-//! A user's application, from which the catalog makes a service. See `docs/design/apps.md`.
+//! A user's application, from which the catalog generates a service. See `docs/design/apps.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,12 +15,12 @@ pub const CERTIFICATE_SETTING: &str = "certificate_secret";
 
 /// How an app of the inventory is started, checked and reached.
 ///
-/// It has neither the app's code nor the values of its secrets.
+/// The definition contains neither the app's code nor the values of its secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppDefinition {
-    /// Its shell command; `None` for a static site.
+    /// The app's shell command; `None` for a static site.
     pub command: Option<String>,
-    /// Which of its instances run the command.
+    /// Which of the app's instances run the command.
     pub runs: AppRunMode,
     /// When the command runs, as the five fields of a crontab;
     /// `None` if it runs all the time, or once.
@@ -28,28 +28,29 @@ pub struct AppDefinition {
     /// The time zone of the schedule, by its name in the tz database; `None` for UTC.
     #[serde(default)]
     pub timezone: Option<String>,
-    /// The file that a static site serves for paths that have none.
+    /// The file that a static site serves for paths without a matching file.
     #[serde(default)]
     pub fallback: Option<String>,
-    /// The port on which it listens.
+    /// The port on which the app listens.
     pub port: Option<u16>,
-    /// The path that answers with status 200 while it is healthy.
+    /// The URL path that responds with status 200 while the app is healthy.
     pub health: Option<String>,
-    /// Where the load balancer accepts its requests.
+    /// Which requests the load balancer routes to the app.
     pub route: Option<AppRoute>,
-    /// Its environment variables, with their references not yet replaced.
+    /// The app's environment variables, with references still unresolved.
     pub env: BTreeMap<String, String>,
-    /// The names of its secret environment variables.
+    /// The names of the app's secret environment variables.
     pub secrets: BTreeSet<String>,
-    /// For those of its secrets that are the password of a login under `users:`, that login.
+    /// The app's secret variables that hold the password of a login under `users:`, with that
+    /// login.
     #[serde(default)]
     pub logins: BTreeMap<String, LoginName>,
     /// The names of the references in `command` and `env`, as `<service>.<name>` or
     /// `<service>.<entry>.<name>`.
     pub references: BTreeSet<String>,
-    /// The services and apps that must be ready before it starts.
+    /// The services and apps that must be ready before the app starts.
     pub needs: BTreeSet<String>,
-    /// The text of the lock file with its Python requirements.
+    /// The content of the lock file with the app's Python requirements.
     pub requirements: Option<String>,
     /// The memory of an instance, in MiB.
     pub memory_mb: u64,
@@ -67,12 +68,12 @@ pub struct AppDefinition {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AppRunMode {
-    /// Each instance runs it.
+    /// Each instance runs the command.
     #[default]
     All,
-    /// The instance that holds a lock runs it, and the others wait for the lock.
+    /// The instance that holds a lock runs the command, and the others wait for the lock.
     One,
-    /// It runs to its end once for each version of the app.
+    /// The command runs to completion once for each version of the app.
     Once,
 }
 
@@ -82,13 +83,13 @@ pub enum AppRunMode {
 pub struct AppRoute {
     /// The port on the load balancer.
     pub port: u16,
-    /// The beginning of the requests' paths, such as `/api`.
+    /// The URL path prefix of the requests, such as `/api`.
     pub path: String,
-    /// The host names that the requests ask for, in lower case; any if it is empty.
+    /// The requested host names to match, in lower case; empty matches any.
     pub hosts: Vec<String>,
     /// Whether a client stays with one instance.
     pub is_sticky: bool,
-    /// Whether the setting [`CERTIFICATE_SETTING`] has a certificate for it.
+    /// Whether the setting [`CERTIFICATE_SETTING`] holds a certificate for the route.
     pub has_certificate: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Why a catalog can't be loaded.
+//! The errors of loading a catalog.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ pub enum CatalogError {
     Read {
         /// The file or folder.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// A folder's name is not a valid service name.
@@ -18,17 +18,17 @@ pub enum CatalogError {
     Name {
         /// The folder.
         path: PathBuf,
-        /// Why.
+        /// The name's validation error.
         source: sdtd_model::id::InvalidName,
     },
     /// A `service.yaml` is invalid.
     #[error("{place}: {message}")]
     Descriptor {
-        /// The file.
+        /// The path of the descriptor file.
         place: String,
         /// What is wrong, with line and column.
         message: String,
-        /// The keys that lead to the part that is wrong, such as `roles.server`; empty if unknown.
+        /// The dotted path of the invalid key, such as `roles.server`; empty if unknown.
         key_path: String,
     },
 }

@@ -11,26 +11,26 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct ConfigKeys {
     /// A file in the service's folder with the known keys, one per line, such as `config.txt`.
-    /// `prefix.*` stands for all keys with that prefix. An unknown key gives a warning. After a
-    /// space, a line may have the type of the value: `integer`, `number`, or its words in any
-    /// letter case, such as `true|false`.
+    /// `prefix.*` matches all keys with that prefix. An unknown key gives a warning. After a space,
+    /// a line may give the value's type: `integer`, `number`, or the allowed words
+    /// (case-insensitive), such as `true|false`.
     pub known_keys: String,
-    /// Keys that only the templates set, each with the reason;
-    /// a user who sets one gets an error with it.
+    /// Keys that only the templates set, each with the reason. A user who sets such a key gets an
+    /// error with that reason.
     #[serde(default)]
     pub reserved: BTreeMap<String, ReservedKey>,
-    /// Values that a comma-separated list must contain, by key, for services that answer only
-    /// the checks on such a list. They are added to a list in the inventory that lacks them;
-    /// `*` contains all values.
+    /// Values that a comma-separated list must contain, by key, for services that respond only to
+    /// the checks on such an allowlist. Missing values are added to the list in the inventory; `*`
+    /// contains all values.
     #[serde(default)]
     pub required_values: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// A key that only the templates set: the reason, alone or with what to write instead.
+/// A key that only the templates set: the reason, optionally with what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum ReservedKey {
-    /// The reason.
+    /// The reason why the key is reserved.
     Reason(String),
     /// The reason, and the key to use instead.
     Substituted(KeySubstitute),
@@ -40,10 +40,10 @@ pub enum ReservedKey {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeySubstitute {
-    /// The reason.
+    /// The reason why the key is reserved.
     pub because: String,
-    /// What to write beside `config:`, such as `data: {{ value }}` (*template* with the key's
-    /// `value`); empty if there is no equivalent for that value.
+    /// The replacement to write next to `config:`, such as `data: {{ value }}` (*template* with the
+    /// key's `value`); empty if there is no equivalent for that value.
     pub instead: String,
 }
 
@@ -90,7 +90,7 @@ impl ConfigKeys {
                 .map(String::as_str)
                 .filter(|item| !given.contains(item))
                 .collect();
-            // A list that is complete stays as the user wrote it, with its blanks.
+            // Leave a complete list exactly as the user wrote it, including whitespace.
             if missing.is_empty() || given.contains(&"*") {
                 continue;
             }
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_words_are_added_to_a_users_list_once() {
+    fn missing_required_values_are_appended_once() {
         let text = "{ known_keys: k, required_values: { words: [ruok, srvr] } }";
         let keys: ConfigKeys = serde_yaml::from_str(text).expect("good words");
         for (given, wanted) in [

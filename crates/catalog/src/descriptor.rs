@@ -50,43 +50,45 @@ pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceDescriptor {
-    /// The service's full name, for people.
+    /// The service's full display name.
     pub title: String,
-    /// What the service is for, in up to 60 characters. `sdtd init` shows it, or else the title.
+    /// The service's purpose, in up to 60 characters. `sdtd init` shows the description, or else
+    /// the title.
     #[serde(default)]
     pub description: Option<String>,
-    /// The system user that runs it and owns its files; the service's own name if not given.
+    /// The system user that runs the service and owns its files; the service's name if not given.
     #[serde(default)]
     pub user: Option<String>,
     /// Whether `sdtd init` suggests this service by default.
     /// For services with which most users begin.
     #[serde(default)]
     pub suggested: bool,
-    /// Other ways to set the service up, by name, which `sdtd init` offers as `SERVICE:NAME`.
-    /// For services with several modes.
+    /// Alternative configurations of the service, by name, which `sdtd init` offers as
+    /// `SERVICE:NAME`. For services with several modes.
     #[serde(default)]
     pub variants: IndexMap<String, ServiceVariant>,
-    /// The name of its folders in `/etc`, `/var/lib` and `/var/log`; the service's name if not
-    /// given. Needed if the package has such folders itself.
+    /// The name of the service's directories in `/etc`, `/var/lib` and `/var/log`; the service's
+    /// name if not given. Needed if the package itself has directories of that name.
     #[serde(default)]
     pub folder_name: Option<String>,
-    /// Services that this one depends on. One without roles is a package that is installed
-    /// on the same hosts; one with roles is started, and ready, before this service.
+    /// The service's dependencies. A dependency without roles is a package that is installed on the
+    /// same hosts; a dependency with roles is started, and ready, before this service.
     #[serde(default)]
     pub needs: Vec<ServiceDependency>,
-    /// Upstream versions that this folder supports; the first is the default for new clusters.
-    /// Any other patch of a listed line, such as 3.9.0 beside 3.9.2, is accepted with a warning.
+    /// The supported upstream versions; the first is the default for new clusters. Any other patch
+    /// release of a listed release line, such as 3.9.0 if 3.9.2 is listed, is accepted with a
+    /// warning.
     pub versions: IndexMap<String, VersionSpec>,
-    /// What a new version leaves as before until the upgrade is finalized, for services whose
-    /// members of two versions only work together that way. Without this key, upgrades need no
-    /// finalization. The first entry whose settings match counts.
+    /// The keys and feature levels that stay at the old version until an upgrade is finalized, for
+    /// services whose members of two versions are only compatible that way. Without this key,
+    /// upgrades need no finalization. The first entry whose settings match applies.
     #[serde(default)]
     pub finalize: Vec<FinalizationSpec>,
     /// The package to install on the hosts; none for a service that is part of the system.
     #[serde(default)]
     pub package: Option<PackageSpec>,
-    /// Keys of its own that the inventory may use under the service's name; templates read
-    /// them as `service.<key>`.
+    /// The service's own settings, which the inventory may set under the service's name; templates
+    /// read them as `service.<key>`.
     #[serde(default)]
     pub settings: IndexMap<String, SettingSpec>,
     /// Combinations of settings, or of upstream keys, that are refused, each with the reason.
@@ -95,82 +97,86 @@ pub struct ServiceDescriptor {
     /// Combinations of settings, or of upstream keys, that give a warning, each with the reason.
     #[serde(default)]
     pub warns: Vec<SettingConflict>,
-    /// The upstream keys that a user may set under `config:`; without it `config:` is refused.
+    /// The upstream keys that a user may set under `config:`. Without this key, `config:` is
+    /// refused.
     #[serde(default)]
     pub config: Option<ConfigKeys>,
-    /// Environment variables of upstream's start scripts that have no effect here, each with what
-    /// to write instead; `PREFIX_*` matches all with this prefix. The inventory's `env:`
-    /// refuses them.
+    /// Environment variables of upstream's start scripts that have no effect under sdtd, each with
+    /// advice on what to write instead; `PREFIX_*` matches all variables with this prefix. The
+    /// inventory's `env:` refuses these variables.
     #[serde(default)]
     pub ignored_env: IndexMap<String, String>,
-    /// The roles, in starting order; none for a package that others need.
+    /// The roles, in start order; none for a package that other services depend on.
     #[serde(default)]
     pub roles: IndexMap<RoleName, RoleSpec>,
-    /// Command-line tools; if the package has no such file in `bin/`, a small start script
-    /// is written there.
+    /// The service's command-line tools. If the package has no file of a tool's name in `bin/`, a
+    /// small wrapper script is written there.
     #[serde(default)]
     pub tools: Vec<CommandLineTool>,
     /// Additions to the login shells on the hosts.
     #[serde(default)]
     pub profile: Option<ShellProfile>,
-    /// What `sdtd shell` opens for the service. Without it, the service has no shell.
+    /// The client or shell that `sdtd shell` opens. Without this key, the service has no shell.
     #[serde(default)]
     pub shell: Option<ShellSpec>,
     /// The driver action that creates and changes the inventory's `topics:`, for services that
     /// store messages in topics.
     #[serde(default)]
     pub topics: Option<DriverAction>,
-    /// The driver action that finds out which data would be unavailable during restarts, for
+    /// The driver action that determines which data would be unavailable during restarts, for
     /// services that can store data without replicas.
     #[serde(default)]
     pub outage: Option<DriverAction>,
-    /// The driver action that `sdtd drill` uses to write, read and check messages, for services
-    /// that promise to keep them.
+    /// The driver action that `sdtd drill` uses to write, read and verify messages, for services
+    /// that guarantee the durability of messages.
     #[serde(default)]
     pub drills: Option<DriverAction>,
-    /// How the inventory's `jobs:` are run, for services that run programs of users.
+    /// How the inventory's `jobs:` are run, for services that run users' programs.
     #[serde(default)]
     pub jobs: Option<JobEngineSpec>,
-    /// How the inventory's `connectors:` are run, for services that carry data with plugins.
+    /// How the inventory's `connectors:` are run, for services that transfer data with plugins.
     #[serde(default)]
     pub connectors: Option<ConnectorEngineSpec>,
-    /// Its login for topics with `security: on`, for services that read or write topics.
+    /// The service's credentials and ACLs for topics with `security: on`, for services that read or
+    /// write topics.
     #[serde(default)]
     pub login: Option<ServiceLoginSpec>,
-    /// The topics that it needs, by name, for services that keep their state in topics. An entry
-    /// under `topics:` in the inventory changes one.
+    /// The service's internal topics, by name, for services that keep their state in topics. An
+    /// entry under `topics:` in the inventory changes the topic of the same name.
     #[serde(default)]
     pub own_topics: IndexMap<String, OwnTopicSpec>,
-    /// The `references` of other services that its templates read, such as `db.url`. They are in
-    /// the map `references` if the inventory has that service, which then starts first.
+    /// The `references` of other services that this service's templates read, such as `db.url`. A
+    /// reference is in the map `references` if the inventory has its service, which then starts
+    /// first.
     #[serde(default)]
     pub uses: Vec<String>,
     /// Values for apps, connectors and other services, such as addresses, by name: an app writes
-    /// `${<service>.<name>}`. These *templates* get the values of the instance that uses them, so
-    /// they read this service as `services.<service>`.
+    /// `${<service>.<name>}`. These *templates* are rendered with the values of the instance that
+    /// uses the reference, so they read this service as `services.<service>`.
     #[serde(default)]
     pub references: IndexMap<String, ReferenceSpec>,
-    /// The setting with an IP address that is always on a healthy host of the load balancer. A
-    /// deployment then prints this address instead of those of the hosts.
-    /// For services that move an address between hosts.
+    /// The setting with a virtual IP address that is always on a healthy host of the load balancer.
+    /// A deployment then prints this address instead of the hosts' addresses. For services that
+    /// move an address between hosts.
     #[serde(default)]
     pub floating_address: Option<String>,
-    /// How `sdtd backup` saves the service's data. A service with `topics` does not need it.
+    /// How `sdtd backup` saves the service's data. A service with `topics` does not need this key.
     #[serde(default)]
     pub backup: Option<BackupSpec>,
-    /// Whether it has data although no role has `data`, so that `sdtd backup` says that it
-    /// leaves them out. For services that keep their data in another service.
+    /// Whether the service has data although no role has `data`, so that `sdtd backup` reports that
+    /// these data are omitted. For services that keep their data in another service.
     #[serde(default)]
     pub has_remote_data: bool,
-    /// What it stores outside the data folders of its roles, such as in a service that it needs.
-    /// When the service is removed, this is deleted or kept with its data.
+    /// The state that the service stores outside the data directories of its roles, such as in a
+    /// dependency. When the service is removed, this state is deleted, or kept with its data.
     #[serde(default)]
     pub external_state: Vec<ExternalStateSpec>,
-    /// The hook that deletes the paths in `$SDTD_PATHS`, for services in which others have
-    /// `external_state`. It runs on the first reachable instance. A missing path is no error.
+    /// The hook that deletes the paths in `$SDTD_PATHS`, for services in which other services have
+    /// `external_state`. The hook runs on the first reachable instance. A missing path is not an
+    /// error.
     #[serde(default)]
     pub delete_hook: Option<String>,
-    /// What `security: on` needs of the service as a whole.
+    /// The service-wide rules for `security: on`.
     #[serde(default)]
     pub security: ServiceSecuritySpec,
     /// Probes of the service as a whole that must hold in `sdtd verify`, after those of its roles.
@@ -182,9 +188,9 @@ pub struct ServiceDescriptor {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceVariant {
-    /// How it differs from the service with its default settings, in up to 60 characters.
+    /// How the variant differs from the service's default settings, in up to 60 characters.
     pub description: String,
-    /// The values of the settings.
+    /// The variant's values of the settings.
     pub settings: BTreeMap<String, serde_json::Value>,
 }
 
@@ -195,7 +201,7 @@ impl ServiceDescriptor {
         self.versions.keys().next().map(String::as_str)
     }
 
-    /// Returns the newest listed version that `name` stands for: itself, or a patch of this line.
+    /// Returns the newest listed version that `name` matches: exactly, or as a release line.
     #[must_use]
     pub fn newest_version_named(&self, name: &str) -> Option<&str> {
         if let Some((listed, _)) = self.versions.get_key_value(name) {
@@ -208,8 +214,8 @@ impl ServiceDescriptor {
             .max_by_key(|version| version_numbers(version))
     }
 
-    /// Returns what is known of a version: its own entry, or that of the newest patch of its line.
-    /// `None` if neither is listed.
+    /// Returns a version's entry, or else the entry of the newest patch of its release line; `None`
+    /// if neither is listed.
     #[must_use]
     pub fn version_spec(&self, version: &str) -> Option<&VersionSpec> {
         self.versions.get(version).or_else(|| {
@@ -274,8 +280,8 @@ impl ServiceDescriptor {
         settings
     }
 
-    /// Returns the settings as they were before each migration that they may have gone through.
-    /// That is any migration whose target value they have.
+    /// Returns the settings as they were before each migration that may have been applied, that is,
+    /// each migration whose target value the settings have.
     pub fn settings_before_migration<'a>(
         &'a self,
         settings: &'a BTreeMap<String, serde_json::Value>,
@@ -382,14 +388,19 @@ impl ServiceDescriptor {
                 .flat_map(|role| role.readdress_hook.as_deref()),
         );
 
-        // Several steps may share a hook: one that runs is enough to keep it.
+        // Several steps may share a hook, which is needed if any of them runs.
         &unused - &used
     }
 
     /// Returns the hooks that hosts need only with security.
     #[must_use]
     pub fn security_hooks(&self) -> Vec<&str> {
-        let mut hooks = Vec::from_iter(self.security.after_phase.as_deref());
+        let mut hooks = self
+            .security
+            .after_phase
+            .as_deref()
+            .into_iter()
+            .collect::<Vec<_>>();
         for tls in self.roles.values().filter_map(|role| role.tls.as_ref()) {
             if let Some(Probe::Exec { hook, .. }) = &tls.refused_clients {
                 hooks.push(hook);
@@ -440,160 +451,166 @@ impl ServiceDescriptor {
     }
 }
 
-/// How the inventory's `jobs:` are run, for services that run programs of users.
+/// How the inventory's `jobs:` are run, for services that run users' programs.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobEngineSpec {
-    /// The hook that answers requests about jobs, on any host of the service.
-    /// `docs/design/jobs.md` has the protocol.
+    /// The hook that handles requests about jobs, on any host of the service. `docs/design/jobs.md`
+    /// describes the protocol.
     pub agent: String,
-    /// The extensions of the files that it can run, such as `sql`, each with the settings
-    /// that this needs.
+    /// The extensions of the files that the engine can run, such as `sql`, each with the settings
+    /// that the file type requires.
     pub files: IndexMap<String, SettingCondition>,
-    /// Whether each job has processes of its own, and so can have a folder and an environment.
-    /// For services that don't run all jobs in shared processes.
+    /// Whether each job has its own processes, and so can have a directory and an environment. For
+    /// services that don't run all jobs in shared processes.
     #[serde(default)]
     pub own_processes: bool,
-    /// The settings without which a job can't have `secrets`. For services that may store a job's
-    /// settings where others can read them.
+    /// The settings that are required for a job to have `secrets`. For services that may store a
+    /// job's settings where others can read them.
     #[serde(default)]
     pub secrets_need: SettingCondition,
-    /// The Python packages that the service has already, and that are left out of a job's
+    /// The Python packages that the service already provides, and that are omitted from a job's
     /// requirements. For services that run Python.
     #[serde(default)]
     pub own_requirements: Vec<String>,
     /// The sets of jars that a job can name under `jars`, by name.
     #[serde(default)]
     pub libraries: IndexMap<String, JobLibrarySpec>,
-    /// The plugins that a job's text can name, such as connectors. A job that names one which is
-    /// neither installed nor in one of its `libraries` is refused, unless it has jars of its own.
+    /// The plugins that a job's source text can name, such as connectors. A job that names a plugin
+    /// which is neither installed nor in one of the job's `libraries` is refused, unless the job
+    /// has its own jars.
     #[serde(default)]
     pub plugins: Option<JobPluginsSpec>,
-    /// What its workers offer and what a job takes. A plan with a job that does not fit is refused.
+    /// The resources that the engine's workers offer and that a job requires. A plan with a job
+    /// that does not fit is refused.
     #[serde(default)]
     pub capacity: Option<JobCapacitySpec>,
 }
 
-/// A set of jars that the service's folder has locked for jobs.
+/// A set of jars for jobs, pinned by a lock file in the service's folder.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobLibrarySpec {
-    /// Its lock file in the service's folder.
+    /// The library's lock file in the service's folder.
     pub lock: String,
-    /// The names of the plugins that it has.
+    /// The names of the plugins that the library provides.
     pub plugins: Vec<String>,
 }
 
-/// How the text of a job names plugins of its engine.
+/// How the source text of a job names plugins of its engine.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobPluginsSpec {
     /// A regular expression whose first group is a plugin's name.
     pub pattern: String,
-    /// A regular expression that a text must match for its plugins to count. For services whose
-    /// plugins have names that texts also mention otherwise.
+    /// A regular expression that a job's source text must match, or else the plugin names in the
+    /// text are ignored. For services whose plugin names also occur in source texts with other
+    /// meanings.
     #[serde(default)]
     pub only_if: Option<String>,
-    /// The names of those in the service's package.
+    /// The names of the plugins in the service's package.
     pub installed: Vec<String>,
 }
 
-/// What the workers of a job engine offer, and what the processes of a job take of that.
+/// The resources that the workers of a job engine offer, and that the processes of a job require.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobCapacitySpec {
     /// The role whose instances run jobs.
     pub role: String,
-    /// What each of these instances offers.
+    /// The resources that each instance of the role offers.
     pub offers: JobResourcesSpec,
-    /// The processes without which a job can't run, by a name such as `driver`.
-    /// Each needs room on one instance.
+    /// The processes that a job needs to run, by a name such as `driver`. Each process must fit on
+    /// one instance.
     pub processes: IndexMap<String, JobProcessSpec>,
-    /// What the user can change if a job does not fit.
+    /// Advice on what the user can change if a job does not fit.
     pub help: String,
 }
 
-/// A kind of process of a job. Its templates also have `job.parallelism`, and `job.config`:
-/// the service's `config` with the job's own on top.
+/// A kind of process of a job. The templates of these keys can also read `job.parallelism` and
+/// `job.config`, which is the service's `config` overridden by the job's `config`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobProcessSpec {
-    /// How many of them a job has (*template*), for processes of which it needs more than one.
+    /// The number of such processes in a job (*template*), for processes of which a job needs more
+    /// than one.
     #[serde(default)]
     pub count: Option<String>,
-    /// What each of them takes.
+    /// The resources that each such process requires.
     pub takes: JobResourcesSpec,
 }
 
-/// Amounts of memory, cores and slots. One that is not given is 0.
+/// Amounts of memory, cores and slots. An amount that is not given is 0.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobResourcesSpec {
-    /// MiB, or a size such as `2g` (*template*), for services that share memory out among jobs.
+    /// The memory in MiB, or a size such as `2g` (*template*), for services that allocate memory to
+    /// jobs.
     #[serde(default)]
     pub memory: Option<String>,
-    /// The number of cores (*template*), for services that share them out among jobs.
+    /// The number of cores (*template*), for services that allocate cores to jobs.
     #[serde(default)]
     pub cores: Option<String>,
-    /// The number of slots (*template*), for services whose workers have a place for each task.
+    /// The number of slots (*template*), for services whose workers run each task in a slot.
     #[serde(default)]
     pub slots: Option<String>,
 }
 
-/// The package of a service, and where it comes from.
+/// The package of a service, and the package's sources.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PackageSpec {
-    /// The link on the hosts that points at the installed version, such as `/opt/thing`.
+    /// The symbolic link on the hosts that points to the installed version, such as `/opt/thing`.
     pub link: String,
-    /// Links that are added to the package if it has no such files, for services whose tutorials
-    /// look for their configuration there. The targets are *templates* with the values of tools; an
-    /// empty one leaves out the link.
+    /// Symbolic links that are added to the package if it has no files at these paths, for services
+    /// whose tutorials expect the configuration there. The targets are *templates* with the values
+    /// of tools; a link with an empty target is omitted.
     #[serde(default)]
     pub links: IndexMap<String, String>,
-    /// File names of the package in a user's own folder (*templates*; `*` matches anything).
+    /// The package's file names in a user's own directory (*templates*; `*` matches anything).
     #[serde(default)]
     pub file_names: Vec<String>,
-    /// The sources of the package, tried in order. One that gives the package which the
-    /// cluster has comes first.
+    /// The sources of the package, tried in order. A source that supplies the package which the
+    /// cluster already has is tried first.
     pub sources: Vec<PackageSourceSpec>,
-    /// The file in the service's folder that pins archives by their file names, with lines as
-    /// `sha256sum` or `sha512sum` print them. An archive that it does not list is checked against
-    /// upstream's `sums`.
+    /// The file in the service's folder that pins the checksums of archives by file name, in the
+    /// output format of `sha256sum` or `sha512sum`. An archive that the file does not list is
+    /// verified against upstream's `sums`.
     #[serde(default)]
     pub checksums: Option<String>,
-    /// The setting by which the inventory chooses one kind of source, such as `distribution`,
-    /// for packages that people often have from elsewhere. Without it all sources are tried.
+    /// The setting by which the inventory chooses one kind of source, such as `distribution`, for
+    /// packages that users often obtain elsewhere. Without this key, all sources are tried.
     #[serde(default)]
     pub chosen_by: Option<String>,
 }
 
-/// A source of a package. All texts are *templates* with `version`, `release` and `arch`.
+/// A source of a package. All strings are *templates* with `version`, `release` and `arch`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PackageSourceSpec {
     /// An archive that upstream publishes.
     Archive {
-        /// Its address.
+        /// The archive's URL.
         url: String,
-        /// Its SHA-512, if upstream publishes it.
+        /// The archive's SHA-512 checksum, if upstream publishes it.
         #[serde(default)]
         sha512: Option<String>,
-        /// Its SHA-256, if upstream publishes it.
+        /// The archive's SHA-256 checksum, if upstream publishes it.
         #[serde(default)]
         sha256: Option<String>,
-        /// Upstream's checksum file, used if no checksum is given here
-        /// (SHA-512 or SHA-256 by its length).
+        /// Upstream's checksum file, used if no checksum is given here. The length of the checksum
+        /// determines whether it is SHA-512 or SHA-256.
         #[serde(default)]
         sums: Option<String>,
     },
-    /// Files of several archives, for services whose own archive has another layout than the
+    /// Files from several archives, for services whose own archive has a different layout than the
     /// first source, or lacks files.
     Archives {
-        /// The archives, the service's own first.
+        /// The archives, beginning with the service's own archive.
         parts: Vec<ArchivePartSpec>,
-        /// What none of them has, by the service for which it is needed, such as
-        /// `queue: the connector for Queue`. A cluster with that service does not use this source.
+        /// The components that none of the archives contains, by the service for which each is
+        /// needed, such as `queue: the connector for Queue`. A cluster with that service does not
+        /// use this source.
         #[serde(default)]
         lacks: IndexMap<ServiceName, String>,
     },
@@ -601,87 +618,88 @@ pub enum PackageSourceSpec {
     Maven {
         /// The lock file in the service's folder.
         lock: String,
-        /// The folder inside the package for the jars.
+        /// The directory inside the package for the jars.
         into: String,
     },
-    /// A folder of a source distribution that the `pip` client fetches, for packages that are
-    /// published only there.
+    /// A directory of a source distribution that the `pip` client fetches, for packages that are
+    /// published only in that form.
     Pip {
         /// The name and exact version, such as `thing==1.0`.
         requirement: String,
-        /// The SHA-256 of the source distribution.
+        /// The SHA-256 checksum of the source distribution.
         sha256: String,
-        /// The folder inside it whose files make the package.
+        /// The directory inside the source distribution whose files make up the package.
         folder: String,
     },
     /// Python packages that the `pip` client fetches as wheels, for the hosts' architecture and
-    /// version of Python. For services that are written in Python. Their scripts are in `bin`
+    /// Python version. For services that are written in Python. The wheels' scripts are in `bin`
     /// below `into`.
     Wheels {
-        /// The lock file in the service's folder, as `sdtd lock-requirements` writes it.
-        /// A change installs them again.
+        /// The lock file in the service's folder, as `sdtd lock-requirements` writes it. A change
+        /// of this file reinstalls the wheels.
         lock: String,
-        /// The folder inside the package for them.
+        /// The directory inside the package for the wheels.
         into: String,
     },
     /// A program that the `go` client builds for the hosts' architecture, as `bin/<name>`.
     /// For services that are written in Go.
     Go {
-        /// Its import path and exact version, such as `example.org/thing/cmd/thing@v1.0.0`.
+        /// The program's import path and exact version, such as
+        /// `example.org/thing/cmd/thing@v1.0.0`.
         package: String,
-        /// Its build tags.
+        /// The program's build tags.
         #[serde(default)]
         tags: Vec<String>,
     },
-    /// A Java runtime made by `jlink` from the operator's own JDK, for hosts of the operator's
-    /// architecture. For packages of Java, which a closed network can't download.
+    /// A Java runtime built by `jlink` from the operator's own JDK, for hosts of the operator's
+    /// architecture. For packages of Java, which can't be downloaded in an air-gapped network.
     Jlink {
         /// The Java modules to include.
         modules: Vec<String>,
     },
     /// Packages of the hosts' distribution, installed by `apt-get`. If a host can't reach its
-    /// mirrors, this machine's `apt-get` downloads them for the host's release and architecture,
-    /// and sends them.
+    /// mirrors, `apt-get` on the operator's machine downloads the packages for the host's release
+    /// and architecture, and they are uploaded to the host.
     Distribution {
-        /// The names of the packages. The first one is the main package. Those that a
-        /// host has are not upgraded.
+        /// The names of the packages, beginning with the main package. Packages that are already
+        /// installed on a host are not upgraded.
         packages: Vec<String>,
-        /// The folder in which the main package installs its files; it exists as long
-        /// as that is installed. `/usr/share/doc/NAME` does for any package. Templates read
-        /// it as `paths.home`.
+        /// The directory in which the main package installs its files; the directory exists as long
+        /// as that package is installed. `/usr/share/doc/NAME` works for any package. Templates
+        /// read the path as `paths.home`.
         home: String,
-        /// Units of the packages, such as `thing.service`, that their installation would
-        /// start: they are neither started nor enabled. Those that are enabled already stay as
-        /// they are.
+        /// The systemd units that installing the packages would start, such as `thing.service`.
+        /// These units are neither started nor enabled. Units that are already enabled are left
+        /// unchanged.
         #[serde(default)]
         units: Vec<String>,
     },
     /// The running sdtd itself as `bin/sdtd`, for hosts of the operator's architecture;
     /// write `own_program`. For services that are a command of sdtd.
     OwnProgram,
-    /// A folder with files of this service, packed unchanged; files in its `bin` are executable.
+    /// A directory with files of this service, packed unchanged; files in its `bin` are executable.
     Folder {
-        /// The folder, beside `service.yaml`.
+        /// The directory, next to `service.yaml`.
         path: String,
     },
 }
 
-/// An archive that upstream publishes, and the files of it that go into a package.
+/// An archive that upstream publishes, and which of the archive's files go into a package.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ArchivePartSpec {
-    /// Its address (*template*).
+    /// The archive's URL (*template*).
     pub url: String,
     /// Upstream's checksum file (*template*), used if the package's `checksums` do not list
     /// the archive.
     #[serde(default)]
     pub sums: Option<String>,
-    /// The paths of the wanted files below its top folder (*templates*; `*` as in a
-    /// shell). The files lose their folders. Without this key the whole tree is taken
-    /// as it is.
+    /// The paths of the files to extract, below the archive's top-level directory (*templates*; `*`
+    /// as in a shell). The files are extracted without their directories. Without this key, the
+    /// whole tree is extracted unchanged.
     #[serde(default)]
     pub take: Vec<String>,
-    /// The folder inside the package for them; its top if not given.
+    /// The directory inside the package for the extracted files; the package's root if not given.
     #[serde(default)]
     pub into: String,
 }
@@ -704,11 +722,11 @@ impl PackageSourceSpec {
     }
 }
 
-/// A key of the service's own, which the inventory has under the service's name.
+/// A setting that the service defines, and that the inventory sets under the service's name.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingSpec {
-    /// The type of its values.
+    /// The type of the setting's values.
     #[serde(rename = "type")]
     pub kind: SettingKind,
     /// What the setting does, for the reference, such as `the number of the first member`.
@@ -717,40 +735,42 @@ pub struct SettingSpec {
     #[serde(default)]
     #[schemars(with = "Option<serde_json::Value>")]
     pub default: Option<serde_json::Value>,
-    /// Whether the value can't change after the first deployment, except by one of `migrations`.
+    /// Whether the value is immutable after the first deployment, except through one of
+    /// `migrations`.
     #[serde(default)]
     pub fixed: bool,
     /// The migrations that change a fixed setting while the cluster runs.
     /// For services that can replace a part of themselves step by step.
     #[serde(default)]
     pub migrations: Vec<SettingMigration>,
-    /// The default value instead of `default` if the inventory has a certain service, by that
-    /// service's name.
+    /// Default values by service name. If the inventory has that service, the value replaces
+    /// `default`.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub default_with: BTreeMap<ServiceName, serde_json::Value>,
-    /// The inventory key of a role's count, such as `servers`: this setting is true if there
-    /// are several. Users can't write it; conditions (`when`) and templates read it.
+    /// The inventory key of a role's count, such as `servers`: this setting is true if the count is
+    /// more than one. Users can't set the setting; conditions (`when`) and templates read it.
     #[serde(default)]
     pub true_if_several: Option<String>,
-    /// The driver action that asks a running service for the value if no record has it, for
-    /// services that generate it themselves.
+    /// The driver action that queries a running service for the value if no record has it, for
+    /// services that generate the value themselves.
     #[serde(default)]
     pub discovered_by: Option<DriverAction>,
-    /// The only values allowed, for texts.
+    /// The only values allowed, for settings of the type `text`.
     #[serde(default)]
     pub one_of: Vec<String>,
-    /// The values that a text can't have, or the names that the entries of a `map` can't have.
-    /// For services that use some names themselves.
+    /// The forbidden values of a `text`, or the forbidden names of the entries of a `map`. For
+    /// services that use some names themselves.
     #[serde(default)]
     pub reserved: Vec<String>,
-    /// The settings of each entry of a `map`, of any type but `map`, `folder`, `jars` and `uuid`. One
-    /// without a `default` is required, unless it is a secret: that becomes the service's setting
-    /// `<map>.<entry>.<field>`. For services that do the same for several things.
+    /// The fields of each entry of a `map`, of any type but `map`, `folder`, `jars` and `uuid`. A
+    /// field without a `default` is required, unless it is a secret. A secret field becomes the
+    /// service's setting `<map>.<entry>.<field>`. For services that manage several objects of one
+    /// kind.
     #[serde(default)]
     pub fields: IndexMap<String, SettingSpec>,
-    /// The other settings that it needs to have an effect.
-    /// For services with several modes.
+    /// The values that other settings must have for this setting to take effect. For services with
+    /// several modes.
     #[serde(default)]
     pub when: SettingCondition,
 }
@@ -805,7 +825,7 @@ impl SettingSpec {
         if self.kind != SettingKind::Secret {
             return Ok(());
         }
-        // Such a name is what tells a secret from other values, where output is masked.
+        // Output masking recognizes secrets by their names.
         if !is_secret_key(name) {
             return Err(
                 "the name of a secret must contain `password`, `secret` or `token`".to_owned(),
@@ -830,28 +850,28 @@ impl SettingSpec {
 pub enum ReferenceSpec {
     /// The *template* of the value.
     Template(String),
-    /// A key of the map.
+    /// A key of the map form.
     Detailed {
         /// The *template* of the value. For services whose references have one of the other keys.
         value: String,
-        /// Further services. For services that are reached through another.
+        /// Additional dependencies. For services that are reached through another service.
         #[serde(default)]
         needs: Vec<ServiceDependency>,
-        /// A `map` setting. For services with several databases or the like.
+        /// The name of a `map` setting. For services with several databases or the like.
         #[serde(default)]
         for_each: Option<String>,
     },
 }
 
 impl ReferenceSpec {
-    /// Returns the template of its value.
+    /// Returns the template of the reference's value.
     #[must_use]
     pub fn template(&self) -> &str {
         let (Self::Template(value) | Self::Detailed { value, .. }) = self;
         value
     }
 
-    /// Returns the services that it needs besides its own.
+    /// Returns the services that the reference needs besides its own service.
     #[must_use]
     pub fn needs(&self) -> &[ServiceDependency] {
         match self {
@@ -860,7 +880,7 @@ impl ReferenceSpec {
         }
     }
 
-    /// Returns the `map` setting for whose entries it has a value each.
+    /// Returns the `map` setting for each of whose entries the reference has a value.
     #[must_use]
     pub fn for_each(&self) -> Option<&str> {
         match self {
@@ -874,36 +894,37 @@ impl ReferenceSpec {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SettingKind {
-    /// A text.
+    /// A string.
     Text,
-    /// A whole number.
+    /// An integer.
     Integer,
     /// `true` or `false`.
     Boolean,
     /// A unique identifier: 16 bytes as 22 characters of base64url (RFC 4648). If the inventory
-    /// gives none, it is generated at the first deployment and recorded on all hosts before
-    /// anything starts.
+    /// gives no value, the identifier is generated at the first deployment and recorded on all
+    /// hosts before anything starts.
     Uuid,
-    /// A password or key that sdtd never shows, except by `sdtd secret`. If the inventory gives
-    /// none, 32 hexadecimal digits are generated once and kept on the hosts. Its name needs a word
-    /// such as `password` or `token`.
+    /// A password or key that only `sdtd secret` shows. If the inventory gives no value, 32
+    /// hexadecimal digits are generated once and stored on the hosts. The setting's name must
+    /// contain a word such as `password` or `token`.
     Secret,
-    /// A list of texts.
+    /// A list of strings.
     List,
-    /// Entries by name, each with the settings under `fields`. For services that do the
-    /// same for several things.
+    /// Entries by name, each with the settings under `fields`. For services that manage several
+    /// objects of one kind.
     Map,
-    /// A text file of the operator's machine, of up to 1 MiB. Templates read its content.
+    /// A text file on the operator's machine, of up to 1 MiB. Templates read the file's content.
     File,
-    /// A folder of the operator's machine, without its hidden files. Templates read the
-    /// list of its files. The hosts get it as the read-only folder `<paths.files>/<setting>`, whose
+    /// A directory on the operator's machine, without its hidden files. Templates read the list of
+    /// the files. The hosts get a copy as the read-only directory `<paths.files>/<setting>`, whose
     /// path changes with its content.
     Folder,
-    /// A `folder` in which a file `NAME.lock` stands for a folder `NAME` with the jars that it
-    /// lists. `sdtd lock-requirements` writes such a file. For services that load plugins.
+    /// A `folder` in which a lock file `NAME.lock` stands for a directory `NAME` with the jars that
+    /// the file lists. `sdtd lock-requirements` writes such a file. For services that load plugins.
     Jars,
-    /// The name of a lock file with Python requirements, inside the folder of the service's `folder`
-    /// setting. Hosts get its packages as `paths.wheels`. For services that run users' Python.
+    /// The name of a lock file with Python requirements, inside the directory of the service's
+    /// `folder` setting. Hosts get the locked packages as `paths.wheels`. For services that run
+    /// users' Python code.
     Requirements,
 }
 
@@ -913,8 +934,8 @@ pub enum SettingKind {
 pub struct CommandLineTool {
     /// The file's name in `bin/`.
     pub name: String,
-    /// The command to run (*template*), followed by the user's arguments; an empty text
-    /// leaves out the tool, for versions that don't have it.
+    /// The command to run (*template*), followed by the user's arguments. An empty string omits the
+    /// tool, for versions that don't have it.
     pub command: String,
 }
 
@@ -922,10 +943,10 @@ pub struct CommandLineTool {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ShellProfile {
-    /// Variables (*templates*).
+    /// Environment variables (*templates*).
     #[serde(default)]
     pub env: IndexMap<String, String>,
-    /// Folders to append to `PATH` (*templates*).
+    /// Directories to append to `PATH` (*templates*).
     #[serde(default)]
     pub path: Vec<String>,
 }
@@ -935,7 +956,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unlisted_patch_is_treated_as_the_newest_of_its_line() {
+    fn unlisted_patch_uses_the_newest_spec_of_its_release_line() {
         let descriptor: ServiceDescriptor = serde_yaml::from_str(
             "{ title: Mill, versions: { '1.2.9': { values: { is: old } }, \
              '1.2.10': { values: { is: new } }, '1.20.0': {} } }",

@@ -1,6 +1,6 @@
 //! Parses a `service.yaml`, and checks the rules between its keys that its types can't express.
 //!
-//! The first mistake ends the loading. `sdtd service check` looks further, and finds all of them.
+//! Loading stops at the first error. `sdtd service check` checks more, and reports all errors.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::descriptor::{RoleSpec, ServiceDescriptor, SettingConflict};
 use crate::folder_files::DESCRIPTOR_FILE;
 
 struct Mistake {
-    /// The keys that lead to it, such as `roles.server`; empty if they are not known.
+    /// The dotted path of the invalid key, such as `roles.server`; empty if unknown.
     key_path: String,
     message: String,
 }
@@ -118,7 +118,7 @@ fn check_memory(
 
 fn check_endpoints(name: &RoleName, role: &RoleSpec) -> Result<(), Mistake> {
     for (endpoint, spec) in &role.endpoints {
-        // The load balancer runs this probe itself, and can only ask a port.
+        // The load balancer runs this probe itself, and can only connect to a port.
         if let Some(check) = &spec.check
             && check.port_name().is_none()
         {

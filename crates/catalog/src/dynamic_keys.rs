@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_a_key_or_a_key_with_what_it_is_taken_as() {
+    fn dynamic_keys_are_parsed_with_optional_alias_and_factor() {
         let keys =
             parse_dynamic_keys("# why\na.b\n\na.hours a.ms 3600000 # not by itself\n").unwrap();
         let taken: Vec<_> = keys.iter().map(DynamicKey::dynamic_name).collect();

@@ -13,15 +13,15 @@ use sdtd_model::format::{directives, properties, shell, systemd, xml, yaml};
 
 /// A template filter's name, help and example, and the function that adds it to a template engine.
 pub(super) struct TemplateFilter {
-    /// Its name in templates.
+    /// The filter's name in templates.
     pub(super) name: &'static str,
-    /// What it does.
+    /// The filter's description, for the reference.
     pub(super) help: &'static str,
-    /// A template that uses it.
+    /// An example template that uses the filter.
     pub(super) example: &'static str,
     /// The text that the example renders to.
     pub(super) result: &'static str,
-    /// Adds it to a template engine under the given name.
+    /// Registers the filter with a template engine under the given name.
     add: fn(&mut Environment<'static>, &'static str),
 }
 
@@ -157,7 +157,7 @@ pub(super) fn add_filters(env: &mut Environment<'static>) {
         (filter.add)(env, filter.name);
     }
 
-    // minijinja's own versions of these take a misspelled attribute for an empty one, even in
+    // minijinja's own versions of these filters treat a misspelled attribute as empty, even in
     // strict mode.
     env.add_filter("map", map_strictly);
     add_strict_attribute_filter(env, "selectattr", minijinja::filters::selectattr);
@@ -176,7 +176,7 @@ fn add_strict_attribute_filter(
               attribute: String,
               test: Option<String>,
               arguments: Rest<ValueOrKwargs>| {
-            // These two tests ask whether the attribute is there.
+            // `defined` and `undefined` test for the attribute's presence, so it may be missing.
             if !matches!(test.as_deref(), Some("defined" | "undefined")) {
                 require_attribute(&items, &attribute)?;
             }
@@ -242,7 +242,7 @@ fn overlay(below: Value, above: Value) -> Result<Value, Error> {
         return Err(filter_error("overlay needs two maps"));
     }
 
-    // Templates chain many overlays, most of them empty, for each of hundreds of instances.
+    // Fast path: templates chain many overlays, mostly empty, for each of hundreds of instances.
     let mut merged = match below.downcast_object_ref::<BTreeMap<Arc<str>, Value>>() {
         Some(_) if above.len() == Some(0) => return Ok(below),
         Some(earlier) => earlier.clone(),
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn maps_become_sorted_lines_and_users_keys_win() {
+    fn overlay_overrides_keys_and_properties_are_sorted() {
         let text = "{{ {'b': 1, 'a.x': 'false'} | overlay(user) | properties }}\n";
         let values = context! { user => context! { b => "C:\\new", c => " d" } };
         let wanted = "a.x=false\nb=C:\\\\new\nc=\\ d\n";
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_a_format_cannot_hold_is_an_error_with_its_key() {
+    fn unrepresentable_value_is_reported_with_its_key() {
         let values = context! { v => "a\nb", bell => "\u{7}" };
         for (text, cause) in [
             (

@@ -14,7 +14,7 @@ use crate::catalog_error::CatalogError;
 /// The name of the descriptor in a service's folder.
 pub const DESCRIPTOR_FILE: &str = "service.yaml";
 
-/// A larger file counts as binary.
+/// The maximum size of a text file. A larger file counts as binary.
 const MAX_TEXT_BYTES: u64 = 1 << 20;
 
 /// The files of `templates/`, which are part of the binary.

@@ -13,13 +13,14 @@
 //! - **The descriptor.** [`descriptor`] exports the type of every part of `service.yaml`; the
 //!   private modules have one topic each. [`release_line`] has the rules for versions.
 //! - **Rendering.** [`ServiceFolder::render_file`] renders a file, and [`TemplateRenderer`] a text
-//!   of the descriptor. This crate says what they can read ([`template_values`],
-//!   [`package_values`]), and what hooks get ([`hook_environment`]). The planner fills that in.
-//! - **References.** [`catalog_reference`] and [`template_reference`] write the users' documents
-//!   from these same types. So the doc comment of a type with `JsonSchema`, and of each of its
-//!   fields, is written for the authors of services.
+//!   of the descriptor. This crate defines the values that templates can read
+//!   ([`template_values`], [`package_values`]) and the environment of hooks
+//!   ([`hook_environment`]). The planner fills them in.
+//! - **References.** [`catalog_reference`] and [`template_reference`] generate the reference
+//!   documents from these same types. The doc comments of a type with `JsonSchema`, and of its
+//!   fields, are therefore written for the authors of services.
 //!
-//! No service is named here. What one service needs becomes a key that any of them can use.
+//! No service is named here. A service's special need becomes a general descriptor key.
 
 pub mod app_definition;
 mod backup_spec;

@@ -1,20 +1,20 @@
 //! How the members of a role depend on each other, and what sdtd guarantees while it restarts,
 //! adds and removes them.
 //!
-//! - **Independent** (no section): the others go on while one restarts. Any number of members can
-//!   join or leave at once.
+//! - **Independent** (no section): the other members keep serving while one restarts. Any number of
+//!   members can join or leave concurrently.
 //! - **`primary_standby`**: standby members restart first and the primary last, so that clients
-//!   change over only once.
+//!   fail over only once.
 //! - **`static_quorum`**: the leader restarts last. Members join and leave one at a time, and all
-//!   others know the new list before the next one does: each majority of the old list shares a
-//!   member with each majority of the new one. A member is removed only while the others are a
+//!   members have the new member list before the next change, so that every majority of the old
+//!   list overlaps every majority of the new list. A member is removed only while the others are a
 //!   healthy majority, and never while it is the leader.
-//! - **`dynamic_quorum`**: the leader restarts last. A new member gets its vote once it follows
-//!   the leader, and a leaving one gives up its vote before it stops. If a member gets a new
-//!   address, the list of voters has it first.
-//! - **`replicated_data`**: the data of a leaving member move to the others before it stops. If
-//!   the user lets several members be down at once, another one stops only while `before_next`
-//!   holds.
+//! - **`dynamic_quorum`**: the leader restarts last. A new member becomes a voter once it follows
+//!   the leader, and a leaving member is removed from the voters before it stops. If a member gets
+//!   a new address, the voter list is updated first.
+//! - **`replicated_data`**: the data of a leaving member move to the others before it stops. If the
+//!   user allows several members to be down at the same time, each further member stops only while
+//!   `before_next` holds.
 //!
 //! In all cases members restart one at a time unless the user allows more, each only after the
 //! probes of `restart` hold.
@@ -24,21 +24,21 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::{DriverAction, Probe};
 
-/// How a role's members depend on each other. Without any section they are independent: the others
-/// go on while one restarts. A process that does two jobs, such as storing data and voting, has
-/// two sections.
+/// How a role's members depend on each other. Without any section the members are independent: the
+/// other members keep serving while one member restarts. A process with two functions, such as
+/// storing data and voting, has two sections.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Lifecycle {
-    /// One member works, and another one takes over when it stops.
+    /// One member is the primary, and a standby takes over when the primary stops (failover).
     #[serde(default)]
     pub primary_standby: Option<PrimaryStandbySpec>,
-    /// Members elect a leader, and find each other by a list in their files. They join and
-    /// leave one at a time. For services that read this list only when they start.
+    /// Members elect a leader, and find each other by a member list in their files. Members join
+    /// and leave one at a time. For services that read this list only at startup.
     #[serde(default)]
     pub static_quorum: Option<StaticQuorumSpec>,
-    /// Members elect a leader, and the service itself keeps the list of voters.
-    /// For services that change their voters while they run.
+    /// Members elect a leader, and the service itself keeps the list of voters. For services that
+    /// change their voters at runtime.
     #[serde(default)]
     pub dynamic_quorum: Option<DynamicQuorumSpec>,
     /// Members have replicas of each other's data. The map can be empty.
@@ -46,27 +46,28 @@ pub struct Lifecycle {
     pub replicated_data: Option<ReplicatedDataSpec>,
 }
 
-/// Members of which one works while the others are ready to take over.
+/// A primary member, and standby members that are ready to take over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PrimaryStandbySpec {
-    /// The probe that holds only for the member that works now. That one restarts last.
+    /// The probe that holds only for the current primary. The primary restarts last.
     pub primary: Probe,
 }
 
-/// A quorum whose members are listed in each other's files.
-/// For services that can't change that list while they run. The leader restarts last.
+/// A quorum whose members are listed in each other's files. For services that can't change that
+/// list at runtime. The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StaticQuorumSpec {
-    /// How to ask a member whether it is the leader or a follower.
+    /// How to query whether a member is the leader or a follower.
     pub state: QuorumStateSpec,
-    /// Probes that must hold for a new member before the others restart with the new list.
+    /// Probes that must hold for a new member before the other members restart with the new list.
     /// Required if the role has `scale`.
     #[serde(default)]
     pub joined: Vec<Probe>,
-    /// The same for the second member: it can't follow before the first one knows it, so
-    /// this can only be that it answers. Required if the role has `scale`.
+    /// Like `joined`, for the second member. That member can't become a follower before the first
+    /// member knows it, so these probes can only check that it responds. Required if the role has
+    /// `scale`.
     #[serde(default)]
     pub second_joined: Vec<Probe>,
     /// Probes that must hold for the last remaining member before it restarts alone.
@@ -74,28 +75,29 @@ pub struct StaticQuorumSpec {
     pub alone_ready: Vec<Probe>,
 }
 
-/// How to ask the member of a static quorum for its state, and what it answers.
+/// How to query the state of a static quorum's member, and the possible responses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct QuorumStateSpec {
-    /// The probe that asks a member for its state; the captured value is one of the values below.
+    /// The probe that queries a member's state; the captured value equals `leader`, `follower` or
+    /// `alone`.
     pub probe: Probe,
-    /// The value of a leader, such as `leader`.
+    /// The state that a leader reports, such as `leader`.
     pub leader: String,
-    /// The value of a follower, such as `follower`.
+    /// The state that a follower reports, such as `follower`.
     pub follower: String,
-    /// The value of a single member without others, such as `standalone`; leave it out if
-    /// that one is a leader too.
+    /// The state that a role's only member reports, such as `standalone`. Omit this key if such a
+    /// member reports that it is the leader.
     #[serde(default)]
     pub alone: Option<String>,
-    /// The probe that asks the leader for the number of followers in sync. Without it,
+    /// The probe that queries the leader for the number of in-sync followers. Without this key, all
     /// followers count as in sync.
     #[serde(default)]
     pub synced: Option<Probe>,
 }
 
-/// A quorum whose voters a driver adds and removes. The leader restarts last.
-/// For services that keep their own list of voters and can change it while they run.
+/// A quorum whose voters a driver adds and removes. The leader restarts last. For services that
+/// keep their own list of voters and can change it at runtime.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DynamicQuorumSpec {
@@ -103,7 +105,7 @@ pub struct DynamicQuorumSpec {
     pub leader: Probe,
     /// The driver action that adds and removes voters.
     pub voters: DriverAction,
-    /// Probes that must hold for a new member before it gets its vote.
+    /// Probes that must hold for a new member before it becomes a voter.
     pub joined: Vec<Probe>,
 }
 
@@ -112,24 +114,24 @@ pub struct DynamicQuorumSpec {
 #[serde(deny_unknown_fields)]
 pub struct ReplicatedDataSpec {
     /// The probe that holds for the member that restarts last, for services in which one member
-    /// coordinates the others. Leave it out if `dynamic_quorum` names the leader.
+    /// coordinates the others. Omit this key if `dynamic_quorum` names the leader.
     #[serde(default)]
     pub leader: Option<Probe>,
-    /// The driver action that moves data to new members and away from leaving ones, for
-    /// services that do not do that themselves.
+    /// The driver action that moves data to new members and away from leaving members, for services
+    /// that do not move the data themselves.
     #[serde(default)]
     pub moves: Option<DriverAction>,
     /// Probes that replace `before` of `restart` if the user accepts missing replicas
-    /// (`--min-isr-only`): all data are still writable without the instance. For services that
-    /// accept writes before all replicas are in sync.
+    /// (`--min-isr-only`). These probes check that all data are still writable without the
+    /// instance. For services that accept writes before all replicas are in sync.
     #[serde(default)]
     pub before_if_writable: Option<Vec<Probe>>,
-    /// The probe that must hold before another instance stops while some are down already
+    /// The probe that must hold before another instance stops while some instances are already down
     /// (`--max-unavailable`), for services that know which members have replicas of the same data.
     #[serde(default)]
     pub before_next: Option<Probe>,
-    /// What a driver does once all instances were restarted, for services whose load stays
-    /// where it moved meanwhile.
+    /// The driver action that runs after all instances were restarted, for services whose load does
+    /// not move back by itself after a restart.
     #[serde(default)]
     pub after_restart: Option<AfterRestartAction>,
 }
@@ -191,7 +193,7 @@ impl Lifecycle {
 mod tests {
     use super::*;
 
-    /// Returns what is asked of the member that restarts last, as text.
+    /// Parses a lifecycle, and returns the probe that finds the member to restart last, as text.
     fn restarted_last(text: &str) -> Option<String> {
         let lifecycle: Lifecycle = serde_yaml::from_str(text).unwrap();
         lifecycle.restarted_last().map(|probe| probe.to_string())

@@ -13,49 +13,52 @@ use super::probe::Probe;
 pub struct LoadBalancedEndpoint {
     /// The name of the role's port.
     pub port: String,
-    /// The port on the load balancer; `ports:` of the service in the inventory can change it,
-    /// by the endpoint's name.
+    /// The port on the load balancer. The service's `ports:` in the inventory can override this
+    /// port, by the endpoint's name.
     pub balancer_port: u16,
-    /// The beginning of the paths of its HTTP requests, such as `/api`. Endpoints with
-    /// different paths can share a `balancer_port`, and the longest path that fits counts.
-    /// For services that are a part of one web site.
+    /// The path prefix of the endpoint's HTTP requests, such as `/api`. Endpoints with different
+    /// paths can share a `balancer_port`, and the longest matching prefix wins. For services that
+    /// are a part of one web site.
     #[serde(default)]
     pub path: Option<String>,
-    /// The host names that its HTTP requests ask for, with a `path`. It then gets only these, and
-    /// before endpoints without names. The first is the `Host` of its `check`, which is otherwise
-    /// `localhost`.
+    /// The host names that the endpoint's HTTP requests are addressed to, used with a `path`. The
+    /// endpoint then gets only requests for these names, and takes precedence over endpoints
+    /// without names. The first name is the `Host` header of the endpoint's `check`, which is
+    /// otherwise `localhost`.
     #[serde(default)]
     pub hosts: Vec<String>,
-    /// The secret setting with a certificate and its key, as PEM. The load balancer then asks for
-    /// HTTPS. For services with a public name.
+    /// The secret setting with a certificate and its private key, as PEM. The load balancer then
+    /// requires HTTPS. For services with a public name.
     #[serde(default)]
     pub certificate: Option<String>,
-    /// The name of a port at which an instance answers each connection with `up`, or with `down`
-    /// before it stops. The load balancer then keeps no idle connections to it, and answers a
-    /// request with the header `Sdtd-Backend: SERVICE-ENDPOINT/HOST` with `sdtd: up` or
-    /// `sdtd: down`. For services that finish their requests before they stop.
+    /// The name of a port on which an instance responds to each connection with `up`, or with
+    /// `down` before the instance stops. The load balancer then keeps no idle connections to the
+    /// instance. To a request with the header `Sdtd-Backend: SERVICE-ENDPOINT/HOST`, the load
+    /// balancer responds with `sdtd: up` or `sdtd: down`. For services that finish their requests
+    /// before they stop.
     #[serde(default)]
     pub agent_port: Option<String>,
-    /// The protocol.
+    /// The endpoint's protocol.
     #[serde(default)]
     pub mode: LoadBalancerMode,
     /// How the load balancer chooses the instance for a client.
     /// For services whose instances are not interchangeable.
     #[serde(default)]
     pub balance: BackendSelection,
-    /// The `tcp`, `http` or `send` probe by which the load balancer finds the instances that get
-    /// clients, such as the primary. Without it, these are all that accept connections.
+    /// The health check, a `tcp`, `http` or `send` probe, by which the load balancer finds the
+    /// instances that get clients, such as the primary. Without this key, all instances that accept
+    /// connections get clients.
     #[serde(default)]
     pub check: Option<Probe>,
-    /// The secret setting with the password that the load balancer asks of the user `admin`. For
-    /// pages that have no login of their own.
+    /// The secret setting with the password with which the load balancer authenticates the user
+    /// `admin`. For pages that have no authentication of their own.
     #[serde(default)]
     pub password: Option<String>,
-    /// Whether the load balancer refuses requests that pages of other sites make.
+    /// Whether the load balancer refuses cross-site requests.
     #[serde(default)]
     pub same_origin: bool,
-    /// Seconds that a long-lived connection, such as a web socket, may be idle. Without it,
-    /// the load balancer's own limit applies.
+    /// The idle timeout of long-lived connections, such as web sockets, in seconds. Without this
+    /// key, the load balancer's own timeout applies.
     #[serde(default, with = "OptionalSeconds")]
     pub idle_timeout: Option<u64>,
 }
@@ -71,7 +74,7 @@ pub enum LoadBalancerMode {
     Tcp,
 }
 
-/// Which instance the load balancer gives a client.
+/// How the load balancer chooses the instance for a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum BackendSelection {

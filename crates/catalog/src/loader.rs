@@ -1,11 +1,11 @@
-//! The catalog: all services by name, with what they share.
+//! The catalog: all services by name, with their shared templates and the drills.
 //!
 //! 1. The built-in folders come first, then the user's in the given order. A later service, shared
 //!    template or drill replaces an earlier one of its name.
 //! 2. `_lib`, `_drills` and `_app` are not services. Their files are replaced one by one.
-//! 3. A built-in service is parsed when it is first used, since a cluster has few of them and
-//!    parsing all would take most of the time of a short command.
-//! 4. The user's folders are parsed at once, so that their errors are reported.
+//! 3. A built-in service is parsed lazily, since a cluster uses few services and parsing all of
+//!    them would dominate the run time of a short command.
+//! 4. The user's folders are parsed eagerly, so that their errors are reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ const EMBEDDED: &str = "embedded";
 const SHARED: &str = "_lib";
 /// The folder of the fault drills, one in each file.
 const DRILLS: &str = "_drills";
-/// The folder from which the folder of each app is made.
+/// The template folder from which each app's service folder is generated.
 const APP: &str = "_app";
 /// The folder inside an app's folder that has a template for each reference, named after it.
 const REFERENCES: &str = "references/";
@@ -40,11 +40,11 @@ const REFERENCES: &str = "references/";
 /// All services that sdtd can deploy, with the templates that they share and the fault drills.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
-    /// The cell of a built-in service is empty until it is used.
+    /// The services by name. A built-in service's cell is filled on first use.
     services: BTreeMap<ServiceName, OnceLock<Option<ServiceFolder>>>,
     /// The shared templates by the path with which services name them: `_lib/NAME`.
     shared: Arc<BTreeMap<String, String>>,
-    /// The files from which the folder of each app is made.
+    /// The files from which each app's service folder is generated.
     app_files: BTreeMap<String, String>,
     drills: BTreeMap<String, DrillFile>,
     /// The references of all services as templates; empty until one is rendered.
@@ -54,9 +54,9 @@ pub struct Catalog {
 /// A fault drill in the catalog. The crate `drill` parses it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrillFile {
-    /// Where it was read from, for messages.
+    /// The path that the drill was read from, for messages.
     pub origin: String,
-    /// Its YAML text.
+    /// The drill's YAML source.
     pub text: String,
 }
 
@@ -72,7 +72,8 @@ impl Catalog {
     /// Loads the built-in catalog, and adds each of `dirs` as [`Self::add_directory`] does.
     ///
     /// # Errors
-    /// When a folder can't be read, its name is not one for a service, or its descriptor is wrong.
+    /// When a folder can't be read, its name is not a valid service name, or its descriptor is
+    /// invalid.
     pub fn load(dirs: &[PathBuf]) -> Result<Self, CatalogError> {
         let mut catalog = Self::list_embedded()?;
         for dir in dirs {
@@ -140,7 +141,7 @@ impl Catalog {
             shared.insert(format!("{SHARED}/{file}"), text);
         }
 
-        // Services that are parsed already still have the map as it was.
+        // Already parsed services still hold the old map, so give them the new one.
         let parsed = self.services.values_mut().filter_map(OnceLock::get_mut);
         for folder in parsed.flatten() {
             folder.replace_shared_templates(Arc::clone(&self.shared));
@@ -157,7 +158,8 @@ impl Catalog {
         }
     }
 
-    /// Returns `None` if the binary has no such folder. Tests rule out an invalid descriptor.
+    /// Parses a built-in service; `None` if there is none of this name. Tests ensure that the
+    /// built-in descriptors are valid.
     fn parse_embedded(&self, name: &ServiceName) -> Option<ServiceFolder> {
         let (folder, files) =
             read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
@@ -173,7 +175,8 @@ impl Catalog {
 
 // Apps.
 impl Catalog {
-    /// Adds a service for each app, made from the folder `_app`. It replaces one of the same name.
+    /// Adds a service for each app, generated from the folder `_app`, replacing any of the same
+    /// name.
     ///
     /// # Errors
     /// [`CatalogError::Descriptor`] if `_app/service.yaml.j2` gives no valid descriptor.
@@ -240,8 +243,8 @@ impl Catalog {
         Ok(text.trim().to_owned())
     }
 
-    /// Returns the service that a reference belongs to, and its definition there; `None` for one
-    /// that no service defines, such as `cluster.name`.
+    /// Returns the service that a reference belongs to, and the reference's definition; `None` if
+    /// no service defines it, as for `cluster.name`.
     #[must_use]
     pub fn reference_spec(&self, reference: &str) -> Option<(&ServiceName, &ReferenceSpec)> {
         let (service, _, name) = split_reference(reference);
@@ -305,7 +308,7 @@ impl Catalog {
             .map_or("heap", |folder| folder.descriptor.memory_key())
     }
 
-    /// Returns the hook that answers requests about a service's jobs; `None` if it runs no jobs.
+    /// Returns the hook that handles requests about a service's jobs; `None` if it runs no jobs.
     #[must_use]
     pub fn job_agent_hook(&self, name: &ServiceName) -> Option<&str> {
         Some(&self.service_folder(name)?.descriptor.jobs.as_ref()?.agent)
@@ -355,8 +358,9 @@ impl Catalog {
     /// Returns these services and their dependencies in starting order. Unknown services are left
     /// out, and so are those that are only a package.
     ///
-    /// A service that is not in `variants` needs what it needs with its default settings. With
-    /// `is_redundant`, as on several hosts, it also gets all services that make it highly available.
+    /// A service that is not in `variants` gets the dependencies of its default settings. With
+    /// `is_redundant`, as on several hosts, it also gets all services that make it highly
+    /// available.
     #[must_use]
     pub fn with_dependencies(
         &self,
@@ -428,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_built_in_service_is_parsed_when_it_is_first_used() {
+    fn built_in_service_is_parsed_lazily() {
         let catalog = Catalog::list_embedded().unwrap();
         assert_eq!(count_parsed(&catalog), 0);
 
@@ -437,18 +441,18 @@ mod tests {
     }
 
     #[test]
-    fn services_parsed_on_first_use_equal_those_parsed_at_once() {
-        let mut at_once = Catalog::default();
+    fn lazy_and_eager_parsing_give_the_same_catalog() {
+        let mut eager = Catalog::default();
         let folders = read_embedded_folders(|_| true);
-        at_once.add_folders(folders, Path::new(EMBEDDED)).unwrap();
+        eager.add_folders(folders, Path::new(EMBEDDED)).unwrap();
 
-        let on_first_use = Catalog::list_embedded().unwrap();
-        assert_eq!(on_first_use.iter().count(), at_once.iter().count());
-        assert!(format!("{on_first_use:?}") == format!("{at_once:?}"));
+        let lazy = Catalog::list_embedded().unwrap();
+        assert_eq!(lazy.iter().count(), eager.iter().count());
+        assert!(format!("{lazy:?}") == format!("{eager:?}"));
     }
 
     #[test]
-    fn a_shared_template_of_the_user_reaches_a_service_that_is_parsed_later() {
+    fn lazily_parsed_service_sees_user_shared_template() {
         let mut catalog = Catalog::list_embedded().unwrap();
         let mut shared = ServiceFiles::default();
         shared.texts.insert("mine.j2".into(), "mine".into());

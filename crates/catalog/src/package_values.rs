@@ -20,18 +20,18 @@ pub struct PackageTemplateValues {
 /// The names of an architecture in the inventory, in Debian, and in Java's builds.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ArchitectureNames {
-    /// Its name in the inventory: `x86_64`, `aarch64` or `armhf`.
+    /// The architecture's name in the inventory: `x86_64`, `aarch64` or `armhf`.
     pub name: String,
-    /// Debian's name: `amd64`, `arm64` or `armhf`.
+    /// The architecture's name in Debian: `amd64`, `arm64` or `armhf`.
     pub debian: String,
-    /// The name that Java's builds use: `x64`, `aarch64` or `arm`.
+    /// The architecture's name in Java's builds: `x64`, `aarch64` or `arm`.
     pub short: String,
 }
 
 /// The values for the templates of `tools` in `service.yaml`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ToolTemplateValues {
-    /// The folders of the service.
+    /// The service's directories.
     pub paths: ToolPaths,
     /// The `values` of the service's version in `service.yaml`, such as `release.tag`.
     pub release: BTreeMap<String, String>,
@@ -39,39 +39,41 @@ pub struct ToolTemplateValues {
     pub services: BTreeMap<String, InstalledPackage>,
 }
 
-/// The folders that the command-line tools of a service can use: its package and its configuration.
+/// The directories that a service's command-line tools can use: the service's package and
+/// configuration.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ToolPaths {
-    /// The link that points at the installed package, so that tools still work after an upgrade.
+    /// The symbolic link to the installed package, so that tools still work after an upgrade.
     pub home: String,
-    /// The service's configuration folder, such as `/etc/thing`.
+    /// The service's configuration directory, such as `/etc/thing`.
     pub config: String,
 }
 
-/// The folders of a service on a host.
+/// The directories of a service on a host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct InstalledPackage {
-    /// The link that points at its package; empty if it has none.
+    /// The symbolic link to the service's package; empty if the service has none.
     pub home: String,
-    /// Its configuration folder.
+    /// The service's configuration directory.
     pub config: String,
 }
 
-/// The values for the templates of `profile` in `service.yaml`: only the folders of the service.
+/// The values for the templates of `profile` in `service.yaml`: only the service's directories.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ProfileTemplateValues {
-    /// The folders of the service.
+    /// The service's directories.
     pub paths: ProfilePaths,
 }
 
-/// The folders of a service that login shells can use: its package, its configuration and its logs.
+/// The directories of a service that login shells can use: the service's package, configuration and
+/// logs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ProfilePaths {
-    /// The link that points at the installed package, such as `/opt/thing`;
-    /// empty if the service has none.
+    /// The symbolic link to the installed package, such as `/opt/thing`; empty if the service has
+    /// none.
     pub link: String,
-    /// The service's configuration folder, such as `/etc/thing`.
+    /// The service's configuration directory, such as `/etc/thing`.
     pub config: String,
-    /// The service's log folder, such as `/var/log/thing`.
+    /// The service's log directory, such as `/var/log/thing`.
     pub logs: String,
 }

@@ -6,76 +6,80 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::id::RoleName;
 use sdtd_model::units::Seconds;
 
-/// A check of an instance or service, such as `tcp: client`.
-/// The answer is yes, not yet or broken, and can have a captured value.
+/// A check of an instance or service, such as `tcp: client`. The result is yes (the probe holds),
+/// not yet, or broken, and can include a captured value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Probe {
     /// The port of this name accepts connections.
     Tcp(String),
-    /// An HTTP request has the expected answer.
+    /// An HTTP request gets the expected response.
     Http {
         /// The port's name.
         port: String,
         /// The path, such as `/status`.
         path: String,
-        /// The request's method, for services that handle a check by another method
-        /// than GET better.
+        /// The request's method, for services that handle a check better with another method than
+        /// GET.
         #[serde(default)]
         method: HttpMethod,
-        /// The expected status code, for services that answer a check without content.
+        /// The expected status code, for services that respond to a check without content.
         #[serde(default = "default_http_status")]
         status: u16,
-        /// A regular expression that the body must match; its first group is the captured value.
+        /// A regular expression that the response body must match; its first group is the captured
+        /// value.
         #[serde(default)]
         pattern: Option<String>,
-        /// What a body that does not match means, for people. Without it, the pattern is shown.
+        /// A human-readable explanation of a body that does not match. Without this key, the
+        /// pattern is shown.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         otherwise: Option<String>,
     },
-    /// A text that is sent to a port has the expected answer, for services with a plain-text
-    /// protocol for checks. The service must close the connection after its answer, so end
-    /// the text with its command for that.
+    /// A text that is sent to a port gets the expected response, for services with a plain-text
+    /// protocol for checks. The service must close the connection after its response, so end the
+    /// text with the service's command for closing a connection.
     Send {
         /// The port's name.
         port: String,
         /// The text to send, such as `ruok`.
         text: String,
-        /// A regular expression that the answer must match; its first group is the captured value.
+        /// A regular expression that the response must match; its first group is the captured
+        /// value.
         pattern: String,
-        /// What any other answer means, for people. Without it, the answer is shown as it is.
-        /// For services that answer in codes.
+        /// A human-readable explanation of a response that does not match. Without this key, the
+        /// response is shown verbatim. For services that respond with codes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         otherwise: Option<String>,
     },
-    /// A hook that runs on the host as the service's user: exit code 0 is yes, 1 not yet,
-    /// 2 broken; the last line of its standard output is the captured value.
+    /// A hook that runs on the host as the service's user: exit code 0 means yes, 1 not yet, 2
+    /// broken. The last line of the hook's standard output is the captured value.
     Exec {
         /// The hook in the service's folder, such as `hooks/ready.sh`.
         hook: String,
-        /// Time limit in seconds.
+        /// The timeout, in seconds.
         #[serde(default = "default_hook_timeout", with = "Seconds")]
         within: u64,
     },
-    /// The role's static quorum is healthy: one leader, and all others follow it in sync.
+    /// The role's static quorum is healthy: there is one leader, and all other members are in-sync
+    /// followers.
     Quorum,
     /// The role's static quorum would be healthy without this instance:
     /// the other members are a majority.
     QuorumOfOthers,
     /// The instance is the leader of its static quorum.
     QuorumLeader,
-    /// This probe holds for all other members of the role.
+    /// The nested probe holds for all other members of the role.
     Others(Box<Probe>),
-    /// At least one of these probes holds.
+    /// At least one of the nested probes holds.
     AnyOf(Vec<Probe>),
     /// A probe holds for at least one member of a role of the service.
     AnyOfRole {
-        /// The role.
+        /// The role whose members are checked.
         role: RoleName,
-        /// The probe.
+        /// The probe that must hold for at least one member.
         probe: Box<Probe>,
     },
-    /// A driver's own check, for services that only answer in a binary protocol.
+    /// A check that a driver implements, for services that only have a binary protocol.
     Driver(DriverAction),
 }
 
@@ -89,7 +93,7 @@ impl Probe {
         }
     }
 
-    /// Whether it is or contains a hook. To run one, sdtd needs root's privileges on the host.
+    /// Whether the probe is or contains a hook. Running a hook requires root on the host.
     #[must_use]
     pub fn runs_hook(&self) -> bool {
         match self {
@@ -105,12 +109,12 @@ impl Probe {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum HttpMethod {
-    /// Asks for the status and the body.
+    /// Requests the status and the body.
     #[default]
     Get,
-    /// Asks for the status only.
+    /// Requests the status only.
     Head,
-    /// Asks which requests the path allows.
+    /// Requests the methods that the path allows.
     Options,
 }
 

@@ -1,13 +1,14 @@
 //! Writes the references of a service's folder as Markdown.
 //!
-//! They are made from the types and tables that the program itself uses: `schemars` turns the doc
-//! comments into the descriptions of a JSON schema, and each type of that becomes a section.
+//! The references are generated from the program's own types and tables: `schemars` turns doc
+//! comments into the descriptions of a JSON schema, and each type in the schema becomes a section.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, schema_for};
 use serde_json::Value as Json;
 
+use sdtd_model::text_for_people::escape_cell;
 use sdtd_model::units::{Mebibytes, Seconds};
 
 use super::ServiceDescriptor;
@@ -168,7 +169,7 @@ pub fn schema_reference(head: &str, file: &str, schema: &Json) -> String {
     tidy_markdown(&out)
 }
 
-/// Removes the brackets of rustdoc's links, which lead nowhere in Markdown, and spare empty lines.
+/// Removes the brackets of rustdoc links, which are dead in Markdown, and collapses empty lines.
 fn tidy_markdown(text: &str) -> String {
     let mut out = text.replace("[`", "`").replace("`]", "`");
     while out.contains("\n\n\n") {
@@ -291,7 +292,7 @@ fn write_properties(out: &mut String, schema: &Json) {
     }
 }
 
-/// Readers expect a key that is not given to be false or empty, so only other defaults are shown.
+/// Whether a default is worth showing. Readers assume that an omitted key is false or empty.
 fn is_default_worth_showing(default: &Json) -> bool {
     matches!(default, Json::Bool(true) | Json::Number(_))
         || default.as_str().is_some_and(|text| !text.is_empty())
@@ -356,7 +357,7 @@ fn describe_json_type(name: &str, schema: &Json) -> String {
     }
 }
 
-/// Returns nothing for a value that is no array, such as that of a missing key.
+/// Returns an array's items; empty for any other value, such as the null of a missing key.
 fn array_items(value: &Json) -> &[Json] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
@@ -365,16 +366,12 @@ fn properties(schema: &Json) -> impl Iterator<Item = (&String, &Json)> {
     schema["properties"].as_object().into_iter().flatten()
 }
 
-fn escape_cell(text: &str) -> String {
-    text.replace('|', "\\|").replace('\n', " ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_reference_has_a_row_for_every_word_of_a_service() {
+    fn catalog_reference_has_rows_for_descriptor_keys() {
         let text = catalog_reference();
         for word in [
             "title",
@@ -395,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reference_has_what_templates_and_hooks_can_read() {
+    fn template_reference_lists_values_filters_and_hook_variables() {
         let text = template_reference();
         for word in ["heap_mb", "listen_port", "overlay", "SDTD_PEERS"] {
             assert!(text.contains(&format!("| `{word}` |")), "{word}");

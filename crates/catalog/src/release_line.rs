@@ -1,6 +1,6 @@
 //! Release lines: the versions that differ only in their last number, such as 3.9.1 and 3.9.2.
 //!
-//! 1. Only a version of three numbers is a patch of a line. `17` and `distribution` stand alone.
+//! 1. Only a version of three numbers is a patch of a line. `17` and `distribution` have no line.
 //! 2. A patch that a descriptor does not list is treated as the newest listed one of its line.
 //! 3. A running service can change between the patches of a line, and has nothing to finalize then.
 
@@ -27,7 +27,7 @@ pub fn release_line(version: &str) -> Option<&str> {
         .then_some(line)
 }
 
-/// Unlike `parse`, this refuses a sign, as in `+1`.
+/// Whether a text consists only of digits. Unlike `parse`, this rejects a sign, as in `+1`.
 fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_three_numbers_are_a_patch_of_a_line() {
+    fn only_three_part_versions_have_a_release_line() {
         assert_eq!(release_line("3.10.2"), Some("3.10"));
         for version in [
             "17",

@@ -68,7 +68,7 @@ impl TemplateRenderer {
     /// Evaluates the template expression `text`, called `name` in errors, with these values.
     ///
     /// # Errors
-    /// A [`RenderError`] where it is no expression, or asks for what is not there.
+    /// A [`RenderError`] if `text` is not a valid expression, or uses an undefined value.
     pub fn evaluate(&self, name: &str, text: &str, values: &Value) -> Result<Value, RenderError> {
         self.env
             .compile_expression_owned(text.to_owned())
@@ -108,7 +108,7 @@ pub(super) struct FolderTemplates {
 }
 
 impl FolderTemplates {
-    /// Compiles nothing yet: each template is compiled when it is first rendered.
+    /// Creates the templates without compiling them: each is compiled when it is first rendered.
     pub(super) fn new(
         texts: BTreeMap<String, String>,
         shared: Arc<BTreeMap<String, String>>,
@@ -120,7 +120,7 @@ impl FolderTemplates {
         }
     }
 
-    /// Replaces the shared templates, and forgets all compiled ones.
+    /// Replaces the shared templates, and clears the cache of compiled templates.
     pub(super) fn replace_shared(&mut self, shared: Arc<BTreeMap<String, String>>) {
         self.shared = shared;
         self.engine = Arc::default();
@@ -172,13 +172,13 @@ impl FolderTemplates {
 fn create_engine() -> Environment<'static> {
     let mut env = Environment::new();
     env.set_undefined_behavior(UndefinedBehavior::Strict);
-    // In instructions. It ends a loop that would run for hours after a second or two.
+    // Fuel counts instructions. It aborts a runaway loop after a second or two.
     env.set_fuel(Some(10_000_000));
-    // Each file format has a filter that escapes for it; a file's name decides nothing.
+    // Disable auto-escaping by file extension: templates use an explicit filter for each format.
     env.set_auto_escape_callback(|_| AutoEscape::None);
     env.set_syntax(template_syntax());
 
-    // Strict mode refuses undefined values only. It would write a null one as a word.
+    // Strict mode rejects only undefined values, and would render a null value as a word.
     env.set_formatter(|out, state, value| {
         if value.is_none() {
             return Err(Error::new(ErrorKind::InvalidOperation, "a value is null"));
@@ -197,22 +197,23 @@ fn create_engine() -> Environment<'static> {
 /// has to tell included names apart, and refuses them.
 fn create_text_engine() -> Environment<'static> {
     let mut env = create_engine();
-    env.set_path_join_callback(|name, _| format!("{INCLUDED}{name}").into());
-    env.set_loader(|text| match text.strip_prefix(INCLUDED) {
+    env.set_path_join_callback(|name, _| format!("{INCLUDE_MARKER}{name}").into());
+    env.set_loader(|text| match text.strip_prefix(INCLUDE_MARKER) {
         Some(name) => Err(Error::new(ErrorKind::InvalidOperation, include_error(name))),
         None => Ok(Some(text.to_owned())),
     });
     env
 }
 
-/// Stands before the name of an included template. No template's text begins like this.
-const INCLUDED: char = '\0';
+/// The prefix that marks the name of an included template. No template's text begins with it.
+const INCLUDE_MARKER: char = '\0';
 
 fn include_error(name: &str) -> String {
     format!("a text in service.yaml can't include `{name}`: only the templates under `files:` can")
 }
 
-/// A line with only a control tag leaves nothing behind, and a file keeps its final newline.
+/// Returns the template syntax: lines with only a control tag are dropped, and a file keeps its
+/// final newline.
 fn template_syntax() -> SyntaxConfig {
     let mut builder = SyntaxConfig::builder();
     builder
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_includes_a_file_is_refused() {
+    fn include_in_descriptor_text_is_rejected() {
         for text in [
             "{% include \"x\" %}",
             "{% include [\"x\", \"y\"] %}",

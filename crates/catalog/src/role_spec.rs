@@ -21,100 +21,105 @@ use super::scaling_spec::ScalingSpec;
 use super::security_spec::RoleTlsSpec;
 use super::setting_condition::SettingCondition;
 
-/// A kind of process of a service, such as a worker. Each of its processes is an instance.
+/// A kind of process of a service, such as a worker. Each process of a role is an instance.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSpec {
-    /// The settings with which this role exists; roles that exclude each other may share a count.
+    /// The settings with which this role exists; mutually exclusive roles may share a count.
     #[serde(default)]
     pub when: SettingCondition,
     /// The number of instances.
     pub count: CountRule,
-    /// What is not highly available while the role has one instance (*template*). The plan that
-    /// creates this instance says so, unless the text is empty.
+    /// A description of what is not highly available while the role has a single instance
+    /// (*template*). The plan that creates this instance shows the description, unless it is empty.
     #[serde(default)]
     pub when_alone: Option<String>,
-    /// Other roles of the service with which this one never shares a host, for services in
-    /// which one role is the spare of another. It is enough that one of two roles names
-    /// the other.
+    /// Other roles of the service with which this role never shares a host (anti-affinity), for
+    /// services in which one role is the standby of another. It is enough that one of the two roles
+    /// names the other.
     #[serde(default)]
     pub never_with: Vec<RoleName>,
-    /// The numbers of instances, such as broker IDs, if the service has any. Templates read
-    /// them as `instance.id`.
+    /// The range of the instance numbers, such as broker IDs, if the service has any. Templates
+    /// read an instance's number as `instance.id`.
     #[serde(default)]
     pub id: Option<InstanceNumberRule>,
     /// The ports of an instance, by name; the first is the port for clients.
     #[serde(default)]
     pub ports: IndexMap<String, u16>,
-    /// The addresses that a deployment prints at its end, by what clients call them, such as
-    /// `bootstrap`. Those of `endpoints` and `outside` are printed without this key.
+    /// The addresses that are printed at the end of a deployment, by the name that clients use for
+    /// them, such as `bootstrap`. The addresses of `endpoints` and `outside` are printed without
+    /// this key.
     #[serde(default)]
     pub addresses: IndexMap<String, ClientAddressSpec>,
     /// The ports at which clients reach the instances through the load balancer, by name.
     #[serde(default)]
     pub endpoints: IndexMap<String, LoadBalancedEndpoint>,
-    /// A separate port for clients outside the cluster's network.
-    /// For services whose members tell clients where the others are.
+    /// A separate port for clients outside the cluster's network. For services whose members
+    /// advertise each other's addresses to clients.
     #[serde(default)]
     pub outside: Option<OutsideListener>,
-    /// How the role uses TLS with `security: on`. Without this key, plans say that
-    /// all its ports stay open.
+    /// How the role uses TLS with `security: on`. Without this key, plans report that all of the
+    /// role's ports stay open.
     #[serde(default)]
     pub tls: Option<RoleTlsSpec>,
-    /// Whether the role is a load balancer: each of its instances opens the balancer's ports
-    /// of all `endpoints`. Its templates read them as the list `endpoints`.
-    /// For services that forward the clients of others.
+    /// Whether the role is a load balancer: each of its instances listens on the balancer ports of
+    /// all `endpoints`. The role's templates read these as the list `endpoints`. For services that
+    /// proxy the clients of other services.
     #[serde(default)]
     pub load_balancer: bool,
-    /// Makes the role a monitor: its templates read `cluster.description`, and with security its
-    /// certificate may look at topics and groups. For services that watch the others.
+    /// Makes the role a monitor: the role's templates read `cluster.description`, and with security
+    /// the role's certificate is authorized to inspect topics and groups. For services that monitor
+    /// the other services.
     #[serde(default)]
     pub monitor: Option<MonitorSpec>,
     /// The names of ports whose addresses other members store in their data. These ports can't
     /// change after the first deployment. If a member's host gets a new address, the cluster is
-    /// stopped and started again, unless the driver of a `dynamic_quorum` can update it.
+    /// stopped and started again, unless the driver of a `dynamic_quorum` can update the address.
     #[serde(default)]
     pub stored_addresses: Vec<String>,
-    /// A hook that corrects the addresses in an instance's data after the cluster was stopped for
-    /// new addresses. It runs before the instance starts, and may run again.
+    /// A hook that rewrites the addresses in an instance's data after the cluster was stopped for
+    /// an address change. The hook runs before the instance starts, and may run more than once.
     #[serde(default)]
     pub readdress_hook: Option<String>,
     /// The memory that an instance needs.
     #[serde(default)]
     pub memory: Option<MemorySpec>,
-    /// The folders for data that must not be lost.
+    /// The directories for persistent data, which must not be lost.
     #[serde(default)]
     pub data: Option<DataFolderSpec>,
     /// The files that sdtd writes for an instance.
     #[serde(default)]
     pub files: Vec<RoleFileSpec>,
-    /// Steps that initialize an instance, such as formatting its data folder. Each runs only once.
+    /// Steps that initialize an instance, such as formatting its data directory. Each step runs
+    /// only once.
     #[serde(default)]
     pub init: Vec<InitStepSpec>,
     /// The process of an instance.
     pub run: ProcessSpec,
-    /// Regular expressions of log lines that sdtd's own probes cause; they are hidden when
-    /// the log is shown. For services that log each check.
+    /// Regular expressions for log lines that sdtd's own probes cause; matching lines are hidden
+    /// when the log is shown. For services that log each health check.
     #[serde(default)]
     pub hidden_log_lines: Vec<String>,
-    /// The acknowledged writes that are lost if most instances lose power at once (*template*, with
-    /// `config` and `service`), such as `the writes of the last 3 seconds`. `sdtd status` says so
-    /// after a power cut. It renders empty if none are lost.
+    /// A description of the acknowledged writes that are lost if most instances lose power
+    /// simultaneously (*template*, with `config` and `service`), such as
+    /// `the writes of the last 3 seconds`. `sdtd status` shows the description after a power cut.
+    /// The template renders empty if no writes are lost.
     #[serde(default)]
     pub power_cut_loss: String,
-    /// Probes that must hold after an instance was started or restarted, before
+    /// Readiness probes, which must hold after an instance was started or restarted, before
     /// anything else changes.
     #[serde(default)]
     pub ready: Vec<Probe>,
     /// How running instances are restarted.
     #[serde(default)]
     pub restart: RestartSpec,
-    /// How the members of the role depend on each other; if not given, the others go on
-    /// while one restarts.
+    /// How the members of the role depend on each other; if not given, the other members keep
+    /// serving while one member restarts.
     #[serde(default)]
     pub lifecycle: Lifecycle,
-    /// The driver action that changes settings of a running instance: the keys in
-    /// `dynamic_keys` of its files. For services that change settings through their own protocol.
+    /// The driver action that changes settings of a running instance: the keys in the
+    /// `dynamic_keys` of the role's files. For services that change settings through their own
+    /// protocol.
     #[serde(default)]
     pub dynamic_config: Option<DriverAction>,
     /// How members are added and removed.
@@ -123,7 +128,7 @@ pub struct RoleSpec {
     /// The probes of `sdtd status`.
     #[serde(default)]
     pub status: StatusProbes,
-    /// The numbers that `sdtd top` shows for each instance. Each entry is sampled every 5 seconds.
+    /// The metrics that `sdtd top` shows for each instance. Each entry is sampled every 5 seconds.
     #[serde(default)]
     pub metrics: Vec<MetricsSpec>,
     /// Probes that must hold for each instance in `sdtd verify`.
@@ -135,35 +140,36 @@ pub struct RoleSpec {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CountRule {
-    /// The number is a key of the inventory.
+    /// A key of the inventory sets the number of instances.
     Key {
         /// The inventory key, such as `workers`.
         name: String,
-        /// The default number; reduced if there are fewer hosts.
+        /// The default number of instances; reduced if there are fewer hosts.
         #[serde(default)]
         default: Option<u16>,
-        /// The smallest number allowed, such as 0 for roles that are optional.
+        /// The minimum number of instances, such as 0 for roles that are optional.
         #[serde(default = "default_min_count")]
         min: u16,
-        /// The largest number allowed, for roles such as a single primary.
+        /// The maximum number of instances, for roles such as a single primary.
         #[serde(default)]
         max: Option<u16>,
-        /// Whether the number must be odd, since an even one adds no safety to a majority.
+        /// Whether the number of instances must be odd, since an even number adds no fault
+        /// tolerance to a quorum.
         #[serde(default)]
         odd: bool,
-        /// Whether a host may have several instances (`per_host:` in the inventory): the
-        /// ports of the second are one higher, and its folders, files and unit get a number.
-        /// For services of which one process can't use a large host.
+        /// Whether a host may have several instances (`per_host:` in the inventory). The second
+        /// instance's ports are one higher, and the names of its directories, files and unit get a
+        /// number. For services in which a single process can't make full use of a large host.
         #[serde(default)]
         per_host: bool,
     },
     /// One instance on each host that `on:` in the inventory names; on all hosts if not given.
     Everywhere,
-    /// One instance on each host of another role of the service, which must be listed before
-    /// this one. For processes that watch over another one on the same host.
+    /// One instance on each host of another role of the service, which must be listed before this
+    /// role. For processes that supervise another process on the same host.
     SameHostsAs(RoleName),
-    /// One instance on each host of the first role of another service, which must be under
-    /// `needs`. For services that work for another one on the same host.
+    /// One instance on each host of the first role of another service, which must be under `needs`.
+    /// For services that serve another service on the same host.
     SameHostsAsService(ServiceName),
 }
 
@@ -246,11 +252,11 @@ impl CountRule {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InstanceNumberRule {
-    /// The first number.
+    /// The first instance number.
     pub first: u32,
-    /// The last number.
+    /// The last instance number.
     pub last: u32,
-    /// The setting with the first number, instead of `first`, for services whose users
+    /// The setting with the first instance number, which replaces `first`, for services whose users
     /// work with the numbers.
     #[serde(default)]
     pub first_setting: Option<String>,
@@ -272,15 +278,16 @@ impl InstanceNumberRule {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemorySpec {
-    /// The heap: a share of the host's memory within limits; the inventory's `heap:` overrides it.
+    /// The heap size: a share of the host's memory within limits. The inventory's `heap:` overrides
+    /// the size.
     #[serde(default)]
     pub heap: Option<MemorySizeRule>,
-    /// The same for services without a Java heap that are told how much memory to use. The
-    /// inventory's `cache:` overrides it, and templates read it as `instance.cache_mb`. A service
-    /// has heaps or caches, not both.
+    /// The cache size, with a rule like that of `heap`, for services without a Java heap whose
+    /// memory use is configured. The inventory's `cache:` overrides the size, and templates read it
+    /// as `instance.cache_mb`. A service has heaps or caches, not both.
     #[serde(default)]
     pub cache: Option<MemorySizeRule>,
-    /// Memory of the process besides its heap or cache, in MiB. sdtd plans with it,
+    /// The process's memory besides its heap or cache, in MiB. sdtd uses this amount for planning,
     /// but does not enforce it.
     #[serde(with = "Mebibytes")]
     pub overhead: u64,
@@ -300,10 +307,10 @@ impl MemorySpec {
 pub struct MemorySizeRule {
     /// The share of the host's memory, in percent.
     pub percent: u64,
-    /// The smallest size, in MiB.
+    /// The minimum size, in MiB.
     #[serde(with = "Mebibytes")]
     pub min: u64,
-    /// The largest size, in MiB.
+    /// The maximum size, in MiB.
     #[serde(with = "Mebibytes")]
     pub max: u64,
     /// Whether this rule always applies, and the inventory's `heap:` only sets the heap of the
@@ -312,37 +319,38 @@ pub struct MemorySizeRule {
     pub fixed_rule: bool,
 }
 
-/// A file that sdtd writes for an instance: its template, its path, and what a change requires.
+/// A file that sdtd writes for an instance: the template, the path, and the action that a change
+/// requires.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleFileSpec {
-    /// The template in the service's folder, such as `files/server.conf.j2`,
-    /// or a shared one in `_lib/`.
+    /// The template in the service's folder, such as `files/server.conf.j2`, or a shared template
+    /// in `_lib/`.
     pub template: String,
-    /// Its path on the host (*template*), such as `{{ paths.config }}/server.conf`.
-    /// An empty text leaves out the file, for versions that don't need it.
+    /// The file's path on the host (*template*), such as `{{ paths.config }}/server.conf`. An empty
+    /// string omits the file, for versions that don't need it.
     pub path: String,
-    /// Its permissions, in octal.
+    /// The file's permissions, in octal.
     #[serde(default = "default_file_mode")]
     pub mode: String,
-    /// What a running instance needs after a change of the file.
+    /// The action that a running instance needs after a change of the file.
     #[serde(default)]
     pub on_change: FileChangeAction,
     /// Whether the file is written only as long as no instance of the role has data.
     #[serde(default)]
     pub first_start_only: bool,
-    /// A key in the file (`key=a,b,c`) that lists the members by which an instance finds the
-    /// others at its start, for services that learn the rest from any member. If only this list
-    /// changes, an instance needs no restart as long as the list from its last start has more
-    /// than half of the members, and never if the role has a `dynamic_quorum`, whose members store
-    /// each other in their data.
+    /// A key in the file (`key=a,b,c`) with the bootstrap list by which an instance finds the other
+    /// members at startup, for services that discover the remaining members from any member. If
+    /// only this list changes, an instance needs no restart as long as the list from its last start
+    /// contains more than half of the members. With a `dynamic_quorum`, whose members store each
+    /// other in their data, such a change never needs a restart.
     #[serde(default)]
     pub member_list: Option<String>,
     /// A file in the service's folder that lists the keys (`key=value`) that can change without a
-    /// restart, one per line: the key; or the key, its dynamic name, and a factor for
-    /// its value. If only such keys change, the role's `dynamic_config` applies them; without it
-    /// they apply from the next start. For services that change settings
-    /// through their own protocol.
+    /// restart. Each line has a key; or a key, its dynamic name, and a factor for its value. If
+    /// only such keys change, the role's `dynamic_config` applies them; without `dynamic_config`,
+    /// they take effect at the next start. For services that change settings through their own
+    /// protocol.
     #[serde(default)]
     pub dynamic_keys: Option<String>,
 }
@@ -351,51 +359,53 @@ fn default_file_mode() -> String {
     "0644".to_owned()
 }
 
-/// What a running instance needs after a change of a file: a restart, a reload or nothing.
+/// The action that a running instance needs after a change of a file: a restart, a reload or
+/// nothing.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum FileChangeAction {
-    /// Nothing: the instance reads the file when it needs it.
+    /// No action: the instance reads the file on demand.
     Nothing,
-    /// The role's `reload` command, or its `reload_signal`.
+    /// A reload, by the role's `reload` command or `reload_signal`.
     Reload,
     /// A restart.
     #[default]
     Restart,
 }
 
-/// A hook that initializes an instance once, such as by formatting its data folder.
+/// A hook that initializes an instance once, such as by formatting its data directory.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InitStepSpec {
-    /// The step's name, such as `format`. Hosts record under it that the step is done,
-    /// so it must not change.
+    /// The step's name, such as `format`. Hosts record the step's completion under this name, so
+    /// the name must not change.
     pub name: String,
-    /// The hook in the service's folder: exit code 0 means done, any other is a failure.
-    /// It gets `SDTD_RESUMED=1` if it was interrupted before, and `SDTD_JOINS=1` if other instances
-    /// have data already.
+    /// The hook in the service's folder: exit code 0 means success, any other code is a failure.
+    /// The hook gets `SDTD_RESUMED=1` if an earlier run was interrupted, and `SDTD_JOINS=1` if
+    /// other instances already have data.
     pub hook: String,
-    /// The settings with which it runs, for services that need it only in one of their modes.
+    /// The settings with which the step runs, for services that need the step only in one of their
+    /// modes.
     #[serde(default)]
     pub when: SettingCondition,
-    /// Whether it runs for each data folder, and again when a folder is added, for services
-    /// that mark each of their folders.
+    /// Whether the step runs for each data directory, and again when a directory is added, for
+    /// services that mark each of their directories.
     #[serde(default)]
     pub each_folder: bool,
-    /// The instances on which it runs.
+    /// The instances on which the step runs.
     #[serde(default)]
     pub instances: InitStepScope,
-    /// Whether it runs once all members are ready, including new ones, instead of before the
-    /// first start. For services in which a running member must be told something once.
+    /// Whether the step runs after all members are ready, including new members, instead of before
+    /// the first start. For services that need a one-time command on a running member.
     #[serde(default)]
     pub after_start: bool,
     /// The `template` of one of the role's files. An `after_start` step runs again whenever that
     /// file changes. For services in which a hook applies settings, such as a list of databases.
     #[serde(default)]
     pub again_after: Option<String>,
-    /// Time limit in seconds.
+    /// The timeout, in seconds.
     #[serde(default = "default_start_timeout", with = "Seconds")]
     pub within: u64,
 }
@@ -419,70 +429,73 @@ fn default_start_timeout() -> u64 {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProcessSpec {
-    /// The command and its arguments (*templates*; empty arguments are left out).
+    /// The command and its arguments (*templates*; empty arguments are omitted).
     pub command: Vec<String>,
-    /// A command (*templates*) that runs as the service's user before each start, also one at boot.
-    /// For services that can't recover by themselves from what a crash leaves.
+    /// A command (*templates*) that runs as the service's user before each start, including a start
+    /// at boot. For services that can't recover by themselves from the state that a crash leaves.
     #[serde(default)]
     pub before_start: Vec<String>,
-    /// A folder (*template*) that the process sees as `/tmp`, which is otherwise read-only. A local
-    /// host has the machine's `/tmp`. For services that run users' programs.
+    /// A directory (*template*) that the process sees as `/tmp`, which is otherwise read-only. On a
+    /// local host, the process sees the machine's `/tmp`. For services that run users' programs.
     #[serde(default)]
     pub tmp_folder: Option<String>,
     /// The argument of `command` before which the options of the inventory's `jvm:` are inserted,
-    /// such as `-cp`. Without it the role does not run Java, and `jvm:` is refused.
+    /// such as `-cp`. Without this key, the role does not run Java, and `jvm:` is refused.
     #[serde(default)]
     pub jvm_options_before: Option<String>,
-    /// Its environment variables (*templates*).
+    /// The process's environment variables (*templates*).
     #[serde(default)]
     pub env: IndexMap<String, String>,
-    /// The command that makes it reload its files (*templates*), for `on_change: reload`.
+    /// The command that makes the process reload its files (*templates*), for `on_change: reload`.
     #[serde(default)]
     pub reload: Vec<String>,
-    /// The signal that replaces the command `reload`, for services that read their files
-    /// again when they get one.
+    /// The signal that is sent instead of running the command `reload`, for services that reload
+    /// their files on a signal.
     #[serde(default)]
     pub reload_signal: Option<ReloadSignal>,
-    /// Whether a stop sends SIGTERM only to the main process, for services that end
-    /// their child processes themselves.
+    /// Whether a stop sends SIGTERM only to the main process, for services that terminate their
+    /// child processes themselves.
     #[serde(default)]
     pub stops_own_children: bool,
-    /// Whether it sees all processes in `/proc`, for services that look there for children which
-    /// forbid tracing (`PR_SET_DUMPABLE`). Otherwise it sees only those that it may trace.
+    /// Whether the process sees all processes in `/proc`, for services that search `/proc` for
+    /// children which forbid tracing (`PR_SET_DUMPABLE`). Otherwise the process sees only the
+    /// processes that it may trace.
     #[serde(default)]
     pub sees_all_processes: bool,
-    /// Whether it is also started again after exit code 0, for services that end that way
-    /// when they lose an election.
+    /// Whether the process is also restarted after exit code 0, for services that exit with that
+    /// code when they lose an election.
     #[serde(default)]
     pub always_restart: bool,
-    /// Whether a local host never starts it again after it has ended during a deploy, for
-    /// services that must not do their work twice. These end with exit code 0, so that systemd
-    /// does not either.
+    /// Whether a local host never restarts the process after it has exited during a deploy, for
+    /// services that must not do their work twice. Such services exit with code 0, so that systemd
+    /// does not restart them either.
     #[serde(default)]
     pub starts_once: bool,
     /// Linux capabilities that the process gets although it does not run as root, such as
     /// `CAP_NET_BIND_SERVICE` for ports below 1024. For processes that would otherwise need root.
     #[serde(default)]
     pub capabilities: Vec<String>,
-    /// Paths that it writes besides its data and logs (*templates*; empty paths are left out),
-    /// such as a folder that all hosts mount. For services that keep files at a place of the user.
+    /// Paths that the process writes besides its data and logs (*templates*; empty paths are
+    /// omitted), such as a directory that all hosts mount. For services that keep files in a
+    /// location that the user chooses.
     #[serde(default)]
     pub writes: Vec<String>,
-    /// The largest number of files and connections that it may have open.
+    /// The maximum number of files and connections that the process may have open (file
+    /// descriptors).
     #[serde(default = "default_open_files")]
     pub open_files: u64,
-    /// Seconds after which it is killed if it does not stop.
+    /// The stop timeout in seconds, after which the process is killed.
     #[serde(default = "default_stop_timeout", with = "Seconds")]
     pub stop_within: u64,
-    /// Seconds that it may take to become ready after a start.
+    /// The timeout in seconds for the process to become ready after a start.
     #[serde(default = "default_start_timeout", with = "Seconds")]
     pub ready_within: u64,
-    /// System units that must start before it, such as `time-sync.target`.
+    /// The systemd units that must start before the process, such as `time-sync.target`.
     #[serde(default)]
     pub after_units: Vec<String>,
 }
 
-/// A signal that makes a process read its files again: SIGHUP, SIGUSR1 or SIGUSR2.
+/// A signal that makes a process reload its files: SIGHUP, SIGUSR1 or SIGUSR2.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum ReloadSignal {
@@ -502,62 +515,63 @@ fn default_stop_timeout() -> u64 {
     30
 }
 
-/// The rules for restarts. Instances restart one at a time, unless the user allows more.
+/// The rules for rolling restarts. Instances restart one at a time, unless the user allows more.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestartSpec {
     /// Probes that must hold before an instance is stopped.
     #[serde(default)]
     pub before: Vec<Probe>,
-    /// Seconds to wait until `before`, or the role's `ready`, holds.
+    /// The timeout in seconds for `before`, or the role's `ready`, to hold.
     #[serde(default = "default_restart_timeout", with = "Seconds")]
     pub within: u64,
-    /// Hooks that move an instance's work to others before it stops, and back after it starts.
+    /// Hooks that move an instance's work to other instances before it stops, and back after it
+    /// starts.
     #[serde(default)]
     pub drain: Option<DrainHooks>,
-    /// Which instances restart before all others: those that run but are unhealthy.
+    /// How to detect instances that are running but unhealthy, which restart before all others.
     #[serde(default)]
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
-    /// Whether the service gets its earlier files and package back by itself if a changed instance
-    /// does not become ready. For services without data, whose earlier version can always
-    /// run again.
+    /// Whether the service is automatically rolled back to its previous files and package if a
+    /// changed instance does not become ready. For services without data, whose previous version
+    /// can always run again.
     #[serde(default)]
     pub roll_back_on_failure: bool,
 }
 
-/// How to find instances that run but are unhealthy. They restart first, since the others can't
-/// become healthy before.
+/// How to detect instances that are running but unhealthy. These instances restart first, since the
+/// other instances can't become healthy until then.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnhealthyRestartSpec {
-    /// Probes that hold for each healthy instance; one for which they do not hold for
-    /// 20 seconds is restarted first.
+    /// Probes that hold for each healthy instance. An instance that fails these probes for 20
+    /// seconds is restarted first.
     pub healthy: Vec<Probe>,
-    /// Probes that must hold before such an instance is stopped, instead of `before` of `restart`.
+    /// Probes that must hold before an unhealthy instance is stopped, instead of `before` of
+    /// `restart`.
     #[serde(default)]
     pub before: Vec<Probe>,
 }
 
-/// Hooks that move an instance's work to others before it stops, and back after it starts.
-/// For services that don't hand over by themselves. Each may run more than once: after an
-/// interrupted or failed run the next one moves the work back again.
+/// Hooks that move an instance's work to other instances before it stops, and back after it starts.
+/// For services that don't hand over their work by themselves. Each hook may run more than once:
+/// after an interrupted or failed run, the next run moves the work back again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DrainHooks {
-    /// The hook that runs before a restart or maintenance, but not for `sdtd stop`;
-    /// plans call it `drain`. Exit code 0 means done; after any other the instance is not
-    /// stopped.
+    /// The hook that runs before a restart or maintenance, but not for `sdtd stop`; plans call this
+    /// hook `drain`. Exit code 0 means success; after any other code the instance is not stopped.
     #[serde(default)]
     pub before_stop: Option<String>,
-    /// The hook that runs once a drained instance was started again, before it is ready;
-    /// plans call it `fill`.
+    /// The hook that runs after a drained instance was started again, before the instance is ready;
+    /// plans call this hook `fill`.
     #[serde(default)]
     pub after_start: Option<String>,
     /// The hook that runs instead of `before_stop` before an instance is removed; if the
     /// instance stays after all, `after_start` runs.
     #[serde(default)]
     pub before_removal: Option<String>,
-    /// Time limit for each, in seconds.
+    /// The timeout for each hook, in seconds.
     #[serde(default = "default_restart_timeout", with = "Seconds")]
     pub within: u64,
 }
@@ -578,14 +592,14 @@ impl Default for RestartSpec {
     }
 }
 
-/// The probes by which `sdtd status` finds an instance's role, version and health.
+/// The probes by which `sdtd status` determines an instance's role, version and health.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StatusProbes {
     /// The probe whose captured value is the instance's role in the cluster, such as `leader`.
     #[serde(default)]
     pub role: Option<Probe>,
-    /// Names to show instead of captured values that say little, such as `"true": active`.
+    /// Display names for captured values that are not self-explanatory, such as `"true": active`.
     #[serde(default)]
     pub role_names: BTreeMap<String, String>,
     /// The probe whose captured value is the running version.
@@ -594,12 +608,12 @@ pub struct StatusProbes {
     /// Probes that hold if the instance is healthy. Values captured by a pattern are not shown.
     #[serde(default)]
     pub health: Vec<Probe>,
-    /// Probes that hold unless the service itself knows of data that are lost, unreadable or stuck.
-    /// If one does not hold, the instance is shown as unhealthy, but is still used for backups.
+    /// Probes that hold unless the service itself reports lost, unreadable or stuck data. If one of
+    /// these probes fails, the instance is shown as unhealthy, but is still used for backups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data: Vec<Probe>,
-    /// What the last captured value of `health` counts, such as `region`:
-    /// `sdtd status` then shows `2 regions`. For roles whose members share their work.
+    /// The unit of the last captured value of `health`, such as `region`: `sdtd status` then shows
+    /// `2 regions`. For roles whose members share their work.
     #[serde(default)]
     pub counted: Option<String>,
     /// The probe whose captured value is JSON about all connectors and the instance's own tasks, as
@@ -607,40 +621,41 @@ pub struct StatusProbes {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectors: Option<Probe>,
     /// The probe whose captured value is JSON about all jobs, as in `docs/design/jobs.md`. The
-    /// dashboard and alerts read it. For services that run `jobs`.
+    /// dashboard and alerts read this JSON. For services that run `jobs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Probe>,
 }
 
-/// Marks a role as a monitor of the cluster. For services that watch the others.
+/// Marks a role as a monitor of the cluster. For services that monitor the other services.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MonitorSpec {
-    /// The settings with which it may also read messages; never if not given.
+    /// The settings with which the monitor may also read messages; never if not given.
     #[serde(default)]
     pub reads_messages_when: Option<SettingCondition>,
 }
 
-/// A probe that returns a text, and the patterns that find numbers in it.
+/// A probe that returns text, and the patterns that extract metrics from that text.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MetricsSpec {
-    /// The probe whose captured value is the text. An `http` probe without a pattern
-    /// captures the entire body.
+    /// The probe whose captured value contains the metrics. An `http` probe without a pattern
+    /// captures the entire response body.
     pub probe: Probe,
-    /// Numbers that are shown as they are: regular expressions by name. The first group is the
-    /// number, and several matches are added up.
+    /// Gauges, which are shown unchanged, as regular expressions by name. The first group is the
+    /// value, and the values of several matches are added up.
     #[serde(default)]
     pub gauges: IndexMap<String, String>,
-    /// Numbers that only grow, and are shown per second; written like `gauges`.
+    /// Counters, which only increase and are shown as a rate per second; written like `gauges`.
     #[serde(default)]
     pub counters: IndexMap<String, String>,
-    /// The highest normal value of gauges, by name. A gauge that stays above it raises an alert.
+    /// Alert thresholds: the highest normal value of each gauge, by name. A gauge that stays above
+    /// its threshold raises an alert.
     #[serde(default)]
     pub limits: IndexMap<String, f64>,
-    /// A regular expression for numbers that `/metrics` shows under their own names: the
-    /// first group is the name, the second the number. For services whose metrics have
-    /// well-known names in Prometheus.
+    /// A regular expression for metrics that `/metrics` exports under their own names: the first
+    /// group is the name, the second the value. For services whose metrics have well-known names in
+    /// Prometheus.
     #[serde(default)]
     pub export: Option<String>,
 }

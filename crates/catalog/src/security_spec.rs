@@ -9,64 +9,68 @@ use sdtd_model::security::SecurityPhase;
 use super::probe::{DriverAction, Probe};
 use super::release_line::names_version;
 
-/// What a service lets strangers do, and its rules for `security: on`. The rules of its roles are in their `tls`.
+/// A service's exposure to unauthenticated clients, and the service's rules for `security: on`. The
+/// rules of each role are in the role's `tls`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSecuritySpec {
-    /// What someone without a password or a certificate can do, by port, as the words after
-    /// "anyone can" (*template*, which has only `security` and the settings in `service`). `*` stands
-    /// for all other ports, `random` for those that the service chooses itself, and an empty text for
-    /// nothing. A port without a text counts as open, unless its role has `tls` and the phase is `closed`.
+    /// What a client without a password or a certificate can do, by port, as the words after
+    /// "anyone can" (*template*, which has only `security` and the settings in `service`). The key
+    /// `*` stands for all other ports, and `random` for the ports that the service chooses itself.
+    /// An empty string means that such a client can do nothing. A port without an entry counts as
+    /// open, unless its role has `tls` and the phase is `closed`.
     #[serde(default)]
     pub exposure: IndexMap<String, String>,
     /// The ports that listen only on the loopback address.
     #[serde(default)]
     pub local_ports: Vec<String>,
-    /// Whether the firewall lets its clients reach random ports too, for services whose clients
-    /// connect to the processes of a job. Otherwise only the cluster's hosts can.
+    /// Whether the firewall also lets the service's clients reach random ports, for services whose
+    /// clients connect to the processes of a job. Otherwise only the cluster's hosts can reach
+    /// these ports.
     #[serde(default)]
     pub clients_use_random_ports: bool,
-    /// Versions or lines with which security is refused.
+    /// The versions or release lines with which security is refused.
     #[serde(default)]
     pub unsupported_versions: Vec<String>,
-    /// Upstream keys that `config:` can't have with security; `prefix.*` matches all
-    /// with this prefix.
+    /// Upstream keys that `config:` can't have with security; `prefix.*` matches all keys with this
+    /// prefix.
     #[serde(default)]
     pub reserved_keys: Vec<String>,
     /// The driver action that creates the inventory's `users:`, for services that store
     /// messages in topics.
     #[serde(default)]
     pub users: Option<DriverAction>,
-    /// A hook that runs on one instance after all have got another phase, for services that
-    /// keep permissions outside of their files. It may run more than once, for five minutes
-    /// at most.
+    /// A hook that runs on one instance after all instances have entered another security phase,
+    /// for services that keep permissions outside of their files. The hook may run more than once,
+    /// and has a timeout of five minutes.
     #[serde(default)]
     pub after_phase: Option<String>,
 }
 
-/// How a role uses TLS. Each of its instances gets a certificate, and its templates follow the
-/// values in `security`.
+/// How a role uses TLS. Each of the role's instances gets a certificate, and the role's templates
+/// follow the values in `security`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleTlsSpec {
-    /// The ports that exist only with security and accept only TLS, for roles that can't
-    /// accept both on one port.
+    /// The ports that exist only with security and accept only TLS, for roles that can't accept
+    /// both TLS and plaintext on one port.
     #[serde(default)]
     pub ports: Vec<String>,
-    /// The plaintext ports that the phase `closed` no longer has, for roles that can't accept
-    /// both on one port. Each names the TLS port to which probes and drivers connect instead.
+    /// The plaintext ports that no longer exist in the phase `closed`, for roles that can't accept
+    /// both TLS and plaintext on one port. Each entry names the TLS port to which probes and
+    /// drivers connect instead.
     #[serde(default)]
     pub replaced_ports: IndexMap<String, String>,
-    /// More names or addresses for the certificate, separated by blanks (*template*).
-    /// It has those of its host anyway, and those of the load balancer's hosts if the role has
-    /// `endpoints`.
+    /// Additional names or addresses for the certificate (subject alternative names), separated by
+    /// spaces (*template*). The certificate always has the names and addresses of the instance's
+    /// host, and also those of the load balancer's hosts if the role has `endpoints`.
     #[serde(default)]
     pub names: String,
     /// Whether a reload is enough for a new certificate; otherwise the instance restarts.
     #[serde(default)]
     pub reloads: bool,
-    /// A probe whose "not yet" describes clients that were refused lately, for roles that
-    /// log them. `status` shows it.
+    /// A probe whose result "not yet" describes recently refused clients, for roles that log such
+    /// clients. `status` shows the result.
     #[serde(default)]
     pub refused_clients: Option<Probe>,
 }

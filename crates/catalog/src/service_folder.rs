@@ -15,9 +15,9 @@ use crate::render::{FolderTemplates, RenderError};
 /// Files are named by their path inside the folder, such as `hooks/ready.sh`.
 #[derive(Debug, Clone)]
 pub struct ServiceFolder {
-    /// Its parsed `service.yaml`.
+    /// The service's parsed `service.yaml`.
     pub descriptor: ServiceDescriptor,
-    /// Where it was read from, for messages.
+    /// The path that the folder was read from, for messages.
     pub origin: String,
     templates: FolderTemplates,
     binary_files: BTreeMap<String, PathBuf>,

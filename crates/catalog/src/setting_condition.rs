@@ -1,4 +1,4 @@
-//! Conditions: parts of a descriptor that go with some settings and not with others.
+//! Conditions on settings, which make parts of a descriptor apply only with certain values.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use serde_json::Value as Json;
 
 use sdtd_model::id::ServiceName;
 
-/// Values that certain settings must have: one, or one of a list. An empty condition always holds.
+/// The values that certain settings must have: for each setting a single value, or a list of
+/// allowed values. An empty condition always holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(with = "BTreeMap<String, serde_json::Value>")]
 pub struct SettingCondition(BTreeMap<String, Json>);
@@ -54,7 +55,8 @@ impl SettingCondition {
 }
 
 impl std::fmt::Display for SettingCondition {
-    /// Writes it as an inventory does: `mode: other, sharded: true`. Of a list, the first value.
+    /// Formats the condition as in an inventory: `mode: other, sharded: true`. Of a list of values,
+    /// only the first is shown.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let parts = self
             .values_as_text()
@@ -63,35 +65,35 @@ impl std::fmt::Display for SettingCondition {
     }
 }
 
-/// A service that this one depends on: its name, or its name with a condition.
+/// A dependency on another service: that service's name, optionally with a condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum ServiceDependency {
-    /// Always.
+    /// An unconditional dependency.
     Always(ServiceName),
-    /// With some settings only.
+    /// A dependency that applies only with certain settings.
     Sometimes(ConditionalDependency),
 }
 
-/// A service that is needed only with certain settings, or in a special way.
+/// A dependency that applies only with certain settings, or has additional options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConditionalDependency {
-    /// The service.
+    /// The name of the required service.
     pub service: ServiceName,
-    /// The settings with which it is needed; always if not given.
+    /// The settings with which the dependency is required; always if not given.
     #[serde(default)]
     pub when: SettingCondition,
-    /// Whether it is also used with other settings if the inventory has it. Templates then ask
-    /// `services.NAME is defined`.
+    /// Whether the dependency is also used with other settings, if the inventory has that service.
+    /// Templates then test `services.NAME is defined`.
     #[serde(default)]
     pub or_if_present: bool,
-    /// Whether its package is installed on this service's hosts too, as `services.NAME.home`. For
-    /// services that run from the package of another.
+    /// Whether the dependency's package is also installed on this service's hosts, as
+    /// `services.NAME.home`. For services that run from the package of another service.
     #[serde(default)]
     pub package: bool,
-    /// Whether it must have the version of this service, for packages that are an optional
-    /// part of one release.
+    /// Whether the dependency must have the same version as this service, for packages that are an
+    /// optional part of one release.
     #[serde(default)]
     pub same_version: bool,
 }
@@ -106,7 +108,7 @@ impl ServiceDependency {
         }
     }
 
-    /// Whether the needed service must have the version of the one that needs it.
+    /// Whether the dependency must have the same version as the dependent service.
     #[must_use]
     pub fn has_same_version(&self) -> bool {
         matches!(self, Self::Sometimes(dependency) if dependency.same_version)
@@ -121,7 +123,7 @@ impl ServiceDependency {
         }
     }
 
-    /// Whether the inventory must have the service, if the one that needs it has these settings.
+    /// Whether the dependency is required, given the dependent service's settings.
     #[must_use]
     pub fn is_required_with(&self, settings: &BTreeMap<String, Json>) -> bool {
         self.condition()
@@ -134,7 +136,7 @@ impl ServiceDependency {
         matches!(self, Self::Sometimes(dependency) if dependency.or_if_present)
     }
 
-    /// Whether the service's package is installed on the hosts of the one that needs it.
+    /// Whether the dependency's package is installed on the dependent service's hosts.
     #[must_use]
     pub fn shares_package(&self) -> bool {
         matches!(self, Self::Sometimes(dependency) if dependency.package)

@@ -1,4 +1,4 @@
-//! Settings and upstream keys that do not go together, as data of a service.
+//! A descriptor's rules about conflicting settings and upstream keys.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,48 +21,48 @@ pub enum KeyScope {
     Entries,
 }
 
-/// A combination of settings, or of upstream keys, that is refused or gives a warning.
-/// With `keys`, the texts are *templates*. They and the expressions can use `key`, `value`,
-/// `limit`, `config` (the upstream keys in the inventory), `count` (the numbers of instances, by
-/// inventory key), `service` (the settings), and `config`, `count` and `service` of other services
-/// as `services.<name>`.
+/// A combination of settings, or of upstream keys, that is refused or gives a warning. With `keys`,
+/// the messages are *templates*. The messages and the expressions can use `key`, `value`, `limit`,
+/// `config` (the upstream keys in the inventory), `count` (the numbers of instances, by inventory
+/// key), `service` (the settings), and `config`, `count` and `service` of other services as
+/// `services.<name>`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingConflict {
     /// The rule applies only with these settings; always if not given.
     #[serde(default)]
     pub when: SettingCondition,
-    /// The rule applies only if the instances of these roles are not all on one host, for
-    /// services that can store data on the disk of a single host. It is checked when
-    /// planning.
+    /// The rule applies only if the instances of these roles are not all on one host, for services
+    /// that can store data on the disk of a single host. Such a rule is checked during planning.
     #[serde(default)]
     pub on_different_hosts: Vec<RoleName>,
-    /// Whether `on_different_hosts` only counts if the inventory has jobs for the service, for
+    /// Whether `on_different_hosts` only applies if the inventory has jobs for the service, for
     /// services whose jobs share files.
     #[serde(default)]
     pub with_jobs: bool,
-    /// The rule applies only if the inventory sets one of these upstream keys;
-    /// each is checked separately.
+    /// The rule applies only if the inventory sets one of these upstream keys; each key is checked
+    /// separately.
     #[serde(default)]
     pub keys: Vec<String>,
-    /// Whose `keys` the rule is about: those of the service, of each topic, or of each entry of a
-    /// `map` setting. `config` has the same ones, and is empty for an entry.
+    /// The scope of `keys`: the keys of the service, of each topic, or of each entry of a `map`
+    /// setting. `config` has the keys of the same scope, and is empty for an entry.
     #[serde(default)]
     pub keys_of: KeyScope,
-    /// The rule applies only if the key's value is above this number (an *expression*);
-    /// texts can use it as `limit`.
+    /// The rule applies only if the key's value is above this number (an *expression*); the
+    /// messages can use the number as `limit`.
     #[serde(default)]
     pub above: Option<String>,
-    /// The rule applies only if the key's value is below this number (an *expression*);
-    /// texts can use it as `limit`.
+    /// The rule applies only if the key's value is below this number (an *expression*); the
+    /// messages can use the number as `limit`.
     #[serde(default)]
     pub below: Option<String>,
     /// The rule applies only if this *expression* is true.
     #[serde(default, rename = "if")]
     pub condition: Option<String>,
-    /// What is wrong with the combination.
+    /// The message that says what is wrong with the combination.
     pub because: String,
-    /// What to write instead. With `on_different_hosts`, `{host}` stands for one of the hosts.
+    /// The message that says what to write instead. With `on_different_hosts`, `{host}` stands for
+    /// one of the hosts.
     pub help: String,
 }
 

@@ -1,7 +1,7 @@
 //! Migrations: a fixed setting gets another value while the cluster runs.
 //!
-//! It passes through intermediate values. All members have one value before any gets the next, and
-//! each value but the last can be undone.
+//! A migration passes through intermediate values. All members reach one value before any member
+//! gets the next, and each step but the last can be undone.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,22 +17,22 @@ use super::setting_condition::SettingCondition;
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingMigration {
-    /// The name on the command line: `other` gives `sdtd migrate other`.
+    /// The migration's name on the command line: `other` gives `sdtd migrate other`.
     pub name: String,
-    /// The value before the migration.
+    /// The setting's value before the migration.
     pub from: String,
-    /// The value after it.
+    /// The setting's value after the migration.
     pub to: String,
     /// The intermediate values, in order. Users never write them; conditions (`when`) and
     /// templates read them.
     pub through: Vec<IntermediateValue>,
-    /// The versions or lines of the service that support the migration.
+    /// The versions or release lines of the service that support the migration.
     pub versions: Vec<String>,
     /// Other settings that the migration needs.
     #[serde(default)]
     pub when: SettingCondition,
     /// A hook that runs on one host when the migration is undone, after the roles of the
-    /// intermediate values stopped.
+    /// intermediate values have stopped.
     #[serde(default)]
     pub undo: Option<MigrationUndoHook>,
 }
@@ -41,25 +41,26 @@ pub struct SettingMigration {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IntermediateValue {
-    /// The value.
+    /// The setting's value in this phase of the migration.
     pub value: String,
     /// Probes that must hold for an instance before it changes to the next value.
     #[serde(default)]
     pub before_next: Vec<Probe>,
-    /// The value that follows when the migration is undone. Without it, that is the previous value.
+    /// The value that follows when the migration is undone; the previous value if not given.
     #[serde(default)]
     pub undo_to: Option<String>,
 }
 
-/// A hook that undoes what a migration did outside of files.
+/// A hook that undoes the changes that a migration made outside of files.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MigrationUndoHook {
     /// A description for the plan.
     pub text: String,
-    /// The hook: exit code 0 means done, any other is a failure. It may run more than once.
+    /// The hook: exit code 0 means success, any other code is a failure. The hook may run more than
+    /// once.
     pub hook: String,
-    /// Time limit in seconds.
+    /// The timeout, in seconds.
     #[serde(with = "Seconds")]
     pub within: u64,
 }
@@ -109,7 +110,7 @@ impl SettingMigration {
         self.through.iter().any(|step| step.value == value)
     }
 
-    /// Returns the hooks of its `exec` probes, except nested ones, and the hook that undoes it.
+    /// Returns the migration's hooks: those of its top-level `exec` probes, and its undo hook.
     pub fn hooks(&self) -> impl Iterator<Item = &str> {
         let probe_hooks = self
             .through
@@ -122,8 +123,8 @@ impl SettingMigration {
         probe_hooks.chain(self.undo.iter().map(|undo| undo.hook.as_str()))
     }
 
-    /// Returns the probes that must hold before a change to `value`.
-    /// They are `before_next` of the value before it.
+    /// Returns the probes that must hold before a change to `value`: the `before_next` of the
+    /// preceding value.
     #[must_use]
     pub fn gate_for(&self, value: &str) -> &[Probe] {
         self.through

@@ -15,8 +15,8 @@ use serde::{Serialize, Serializer};
 use super::load_balancing::{BackendSelection, LoadBalancerMode};
 use super::probe::Probe;
 
-/// The values for the templates of an instance's files, and for the texts of its role that are
-/// marked *template*.
+/// The values for the templates of an instance's files, and for the strings of the instance's role
+/// that are marked *template*.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct TemplateValues {
     /// The cluster.
@@ -32,67 +32,68 @@ pub struct TemplateValues {
     pub pinned: BTreeMap<String, String>,
     /// The instance itself.
     pub instance: InstanceValues,
-    /// Files and folders on the host.
+    /// The paths of files and directories on the host.
     pub paths: PathValues,
     /// The security phase, and the files of the instance's certificate.
     pub security: SecurityValues,
-    /// All members of the instance's role, including the instance itself,
-    /// by number or else by host.
+    /// All members of the instance's role, including the instance itself, sorted by number or else
+    /// by host.
     pub members: MemberList,
-    /// The members that are being removed, by role. It only has the roles with
-    /// `announced_to` in `scale`.
+    /// The members that are being removed, by role. The map only has the roles with `announced_to`
+    /// in `scale`.
     pub leaving: BTreeMap<String, MemberList>,
     /// The load-balanced endpoints of all services, for the templates of a load balancer.
     pub endpoints: SharedValue<Vec<EndpointValues>>,
     /// All services of the cluster, by name.
     pub services: BTreeMap<String, OtherServiceValues>,
-    /// The values of the references that the service's `uses`, its connectors and its jobs name, such as
-    /// `references["db.url"]`.
+    /// The values of the references that are named by the service's `uses`, connectors and jobs,
+    /// such as `references["db.url"]`.
     pub references: BTreeMap<String, String>,
-    /// The secret settings of the service's connectors, by the `NAME` of the `${sdtd:NAME}` that
-    /// stands for each.
+    /// The secret settings of the service's connectors, by the `NAME` in each setting's placeholder
+    /// `${sdtd:NAME}`.
     pub connector_secrets: BTreeMap<String, String>,
     /// The inventory's jobs that the service runs, by name.
     pub jobs: BTreeMap<String, JobValues>,
 }
 
-/// The parts of a job that only its engine's hosts may know.
+/// The parts of a job that only the hosts of the job's engine may know.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct JobValues {
-    /// The values of its secret variables, by name.
+    /// The values of the job's secret variables, by name.
     pub secrets: BTreeMap<String, String>,
-    /// The digest of these values that the job's definition has.
+    /// The digest of the secret values, as it appears in the job's definition.
     pub secrets_digest: String,
 }
 
-/// What the security phase requires of an instance, and the files of its certificate.
-/// An instance must work with others that are one phase ahead or behind.
+/// The requirements of the security phase for an instance, and the files of the instance's
+/// certificate. An instance must be compatible with instances that are one phase ahead or behind.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct SecurityValues {
     /// Whether the instance must accept TLS: from the phase `open` on.
     pub accepts_tls: bool,
-    /// Whether its own connections must use TLS: from the phase `moved` on.
+    /// Whether the instance's outgoing connections must use TLS: from the phase `moved` on.
     pub uses_tls: bool,
-    /// Whether it must refuse plaintext: in the phase `closed`.
+    /// Whether the instance must refuse plaintext: in the phase `closed`.
     pub is_closed: bool,
-    /// The PEM file with its key and its certificate, whose subject is `CN=SERVICE`.
-    /// Only roles with `tls` get it.
+    /// The PEM file with the instance's private key and certificate, whose subject is `CN=SERVICE`.
+    /// Only roles with `tls` get this file.
     pub key_file: String,
-    /// The PEM file with the certificates of the trusted authorities. Only roles with `tls` get it.
+    /// The PEM file with the certificates of the trusted certificate authorities. Only roles with
+    /// `tls` get this file.
     pub trust_file: String,
-    /// The text of that file.
+    /// The content of `trust_file`.
     pub trust_pem: String,
-    /// By service, those that need it and have a role without `tls`. Empty without security;
-    /// no list is empty.
+    /// For each service, the services that depend on it and have a role without `tls`. The map is
+    /// empty without security, and never contains an empty list.
     pub plaintext_dependents: BTreeMap<String, Vec<String>>,
 }
 
 /// The template values of the cluster: its name and, for monitors, its description as JSON.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ClusterValues {
-    /// Its name in the inventory.
+    /// The cluster's name in the inventory.
     pub name: String,
-    /// Its hosts, instances and probes as JSON, in the format of `sdtd serve-dashboard`.
+    /// The cluster's hosts, instances and probes as JSON, in the format of `sdtd serve-dashboard`.
     /// Empty unless the role has `monitor`.
     pub description: String,
 }
@@ -100,9 +101,9 @@ pub struct ClusterValues {
 /// The template values of an instance's host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct HostValues {
-    /// Its name in the inventory, such as `pi1`.
+    /// The host's name in the inventory, such as `pi1`.
     pub name: String,
-    /// The address at which other hosts reach it, such as `pi1.local`.
+    /// The address at which other hosts reach this host, such as `pi1.local`.
     pub address: String,
     /// The address on which services listen: `0.0.0.0`, or the host's own address if it has
     /// `connection: local`.
@@ -110,193 +111,201 @@ pub struct HostValues {
     /// The address at which the host reaches itself: `127.0.0.1`, or its own address if it has
     /// `connection: local`.
     pub local_address: String,
-    /// Its rack; empty if the inventory names none.
+    /// The host's rack; empty if the inventory names none.
     pub rack: String,
-    /// The architecture of its programs: `x86_64`, `aarch64` or `armhf`.
-    /// Empty if the host is unreachable.
+    /// The architecture of the host's programs: `x86_64`, `aarch64` or `armhf`. Empty if the host
+    /// is unreachable.
     pub arch: String,
-    /// The memory that may be used, in MiB.
+    /// The host's memory that may be used, in MiB.
     pub memory_mb: u64,
-    /// The number of its processor cores; 1 if the host is unreachable.
+    /// The number of the host's CPU cores; 1 if the host is unreachable.
     pub cpus: u32,
 }
 
-/// The template values of an instance's service.
-/// Each of its `settings` from `service.yaml` is a value here, such as `service.greeting`.
+/// The template values of an instance's service. Each of the `settings` in `service.yaml` is a
+/// value here, such as `service.greeting`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ServiceValues {
-    /// The settings that the descriptor defines. A setting with the name of another value
-    /// here is hidden by it.
+    /// The settings that the descriptor defines. Another value here shadows a setting of the same
+    /// name.
     #[serde(flatten)]
     pub settings: BTreeMap<String, serde_json::Value>,
-    /// Its name in the catalog.
+    /// The service's name in the catalog.
     pub name: String,
-    /// Its version.
+    /// The service's version.
     pub version: String,
-    /// The upstream keys of the inventory's `config:`, with those for this host.
+    /// The upstream keys of the inventory's `config:`, including the keys for this host.
     pub config: BTreeMap<String, String>,
-    /// The system user that runs it; empty on a host with `connection: local`.
+    /// The system user that runs the service; empty on a host with `connection: local`.
     pub user: String,
 }
 
-/// The template values of an instance, such as its number, ports and data folders.
+/// The template values of an instance, such as its number, ports and data directories.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct InstanceValues {
-    /// Its ID, such as `db.node@pi1`.
+    /// The instance's ID, such as `db.node@pi1`.
     pub name: String,
-    /// Its number, such as a broker ID. Undefined if the role has no `id`.
+    /// The instance's number, such as a broker ID. Undefined if the role has no `id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<u32>,
-    /// Its systemd unit without `.service`, such as `db-node`.
+    /// The name of the instance's systemd unit without `.service`, such as `db-node`.
     pub unit: String,
-    /// Its role.
+    /// The instance's role.
     pub role: String,
-    /// The end of names that belong to it: empty for the first instance of the role on the host,
-    /// then `-2`, `-3`.
+    /// The suffix of names that belong to the instance: empty for the first instance of the role on
+    /// the host, then `-2`, `-3`.
     pub suffix: String,
-    /// Its ports by name, such as `instance.ports.client`.
+    /// The instance's ports by name, such as `instance.ports.client`.
     pub ports: IndexMap<String, u16>,
-    /// The `address:port` for clients outside the cluster's network; empty if they can't reach it.
+    /// The `address:port` for clients outside the cluster's network; empty if such clients can't
+    /// reach the instance.
     pub outside: String,
-    /// Its data folders; empty if the role has no `data`.
+    /// The instance's data directories; empty if the role has no `data`.
     pub data: Vec<String>,
-    /// Its heap in MiB. Undefined if the role has no `heap`.
+    /// The instance's heap size in MiB. Undefined if the role has no `heap`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heap_mb: Option<u64>,
-    /// Its cache in MiB. Undefined if the role has no `cache`.
+    /// The instance's cache size in MiB. Undefined if the role has no `cache`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache_mb: Option<u64>,
 }
 
-/// The folders on an instance's host. Those of its service belong to all its instances there.
+/// The directories on an instance's host. A service's directories are shared by all of the
+/// service's instances on that host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct PathValues {
-    /// The root folder of a host with `connection: local`, which is part of all other paths;
-    /// else empty.
+    /// The root directory of a host with `connection: local`, which is a prefix of all other paths;
+    /// empty on other hosts.
     pub root: String,
-    /// The folder of the installed package; empty if the service has none.
+    /// The directory of the installed package; empty if the service has no package.
     pub home: String,
-    /// The link that points at the installed package, such as `/opt/thing`;
-    /// empty if the service has none.
+    /// The symbolic link to the installed package, such as `/opt/thing`; empty if the service has
+    /// none.
     pub link: String,
-    /// The service's configuration folder, such as `/etc/thing`.
+    /// The service's configuration directory, such as `/etc/thing`.
     pub config: String,
-    /// The service's folder for data, such as `/var/lib/thing`. `instance.data` has the
-    /// folders of the instance.
+    /// The service's data directory, such as `/var/lib/thing`. `instance.data` lists the instance's
+    /// data directories.
     pub data: String,
-    /// The service's log folder, such as `/var/log/thing`.
+    /// The service's log directory, such as `/var/log/thing`.
     pub logs: String,
-    /// The service's folder for temporary files.
+    /// The service's directory for temporary files.
     pub tmp: String,
-    /// The folder that has a folder for each setting of the type `folder`;
-    /// empty if the inventory gives none.
+    /// The directory with a subdirectory for each setting of the type `folder`; empty if the
+    /// inventory gives no such setting.
     pub files: String,
-    /// The folder with the Python packages of its setting of the type `requirements`;
-    /// empty if the inventory gives none.
+    /// The directory with the Python packages of the service's setting of the type `requirements`;
+    /// empty if the inventory gives no such setting.
     pub wheels: String,
-    /// The folder that has all packages of the host, also those of jobs.
+    /// The directory with all packages of the host, including the packages of jobs.
     pub packages: String,
-    /// The folder with the service's hooks.
+    /// The directory with the service's hooks.
     pub hooks: String,
-    /// The folder in which sdtd keeps the state of the instance's unit.
+    /// The directory in which sdtd keeps the state of the instance's unit.
     pub state: String,
 }
 
 /// A member of a role as templates see it: its number, name, role, host, address, rack and ports.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct MemberValues {
-    /// Its number; null if the role has no `id`.
+    /// The member's number; null if the role has no `id`.
     pub id: Option<u32>,
-    /// Its ID, such as `db.node@pi1`.
+    /// The member's ID, such as `db.node@pi1`.
     pub name: String,
-    /// Its role in `service.yaml`.
+    /// The member's role in `service.yaml`.
     pub role: String,
-    /// The name of its host in the inventory, such as `pi1`. To connect to it, use `address`.
+    /// The name of the member's host in the inventory, such as `pi1`. To connect to the member, use
+    /// `address`.
     pub host_name: String,
-    /// The address at which other hosts reach it, such as `pi1.local`.
+    /// The address at which other hosts reach the member, such as `pi1.local`.
     pub address: String,
-    /// The rack of its host; empty if the inventory names none.
+    /// The rack of the member's host; empty if the inventory names none.
     pub rack: String,
-    /// Its ports by name.
+    /// The member's ports by name.
     pub ports: IndexMap<String, u16>,
-    /// The `address:port` of each of its ports, by the port's name.
+    /// The `address:port` of each of the member's ports, by the port's name.
     pub at: BTreeMap<String, String>,
-    /// The `address:port` for clients, which is that of its first port; null if it has no ports.
+    /// The `address:port` for clients, with the member's first port; null if the member has no
+    /// ports.
     pub client: Option<String>,
 }
 
 /// A load-balanced endpoint of a service: a port on the load balancer, and the instances behind it.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct EndpointValues {
-    /// Its name in the cluster, `SERVICE-ENDPOINT`.
+    /// The endpoint's name in the cluster, `SERVICE-ENDPOINT`.
     pub title: String,
-    /// Its name in the descriptor of the service.
+    /// The endpoint's name in the service's descriptor.
     pub name: String,
-    /// The service.
+    /// The endpoint's service.
     pub service: String,
-    /// The role whose instances are behind it.
+    /// The role whose instances are the endpoint's backends.
     pub role: String,
     /// The port on which the load balancer listens.
     pub listen_port: u16,
-    /// The beginning of the paths of its requests; null if it has the port to itself.
+    /// The path prefix of the endpoint's requests; null if the endpoint does not share its port.
     pub path: Option<String>,
-    /// The host names that its requests ask for; empty for any.
+    /// The host names that the endpoint's requests are addressed to; empty for any host name.
     pub hosts: Vec<String>,
-    /// The setting of its service that has its own certificate; null if it has none.
+    /// The service's setting with the endpoint's own certificate; null if the endpoint has none.
     pub certificate: Option<String>,
-    /// The name of the port at which its instances say `up` or `down`; null if they have none.
+    /// The name of the port on which the backends report `up` or `down`; null if they have no such
+    /// port.
     pub agent_port: Option<String>,
-    /// The protocol.
+    /// The endpoint's protocol.
     pub mode: LoadBalancerMode,
     /// How the load balancer chooses the instance for a client.
     pub balance: BackendSelection,
-    /// The probe that holds for the instances that get clients, as `service.yaml` writes it;
-    /// null if there is none.
+    /// The health check that holds for the instances that get clients, as written in
+    /// `service.yaml`; null if the endpoint has none.
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub check: Option<Probe>,
-    /// The setting of its service that has its password; null if the load balancer asks for none.
+    /// The service's setting with the endpoint's password; null if the load balancer requires no
+    /// password.
     pub password: Option<String>,
-    /// Whether requests that pages of other sites make are refused.
+    /// Whether cross-site requests are refused.
     pub same_origin: bool,
-    /// Seconds that a long-lived connection may be idle; null for the load balancer's own limit.
+    /// The idle timeout of long-lived connections, in seconds; null for the load balancer's own
+    /// timeout.
     pub idle_timeout: Option<u64>,
-    /// The instances behind it.
+    /// The endpoint's backends.
     pub members: Vec<BackendValues>,
 }
 
-/// An instance behind a load-balanced endpoint.
+/// A backend: an instance behind a load-balanced endpoint.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct BackendValues {
     /// A name that is unique among the instances of the endpoint, such as `pi1` or `pi1-2`.
     pub name: String,
-    /// The name of its host in the inventory.
+    /// The name of the backend's host in the inventory.
     pub host_name: String,
-    /// The address of its host.
+    /// The address of the backend's host.
     pub address: String,
-    /// The port on which it listens.
+    /// The port on which the backend listens.
     pub port: Option<u16>,
     /// The port to which the endpoint's `check` connects.
     pub check_port: Option<u16>,
-    /// The number of the endpoint's `agent_port`; null without one.
+    /// The port number of the endpoint's `agent_port`; null if the endpoint has none.
     pub agent_port: Option<u16>,
 }
 
-/// The template values of any service, under `services.<name>`.
-/// The members of each of its roles are a list with the role's name: `services.db.node` lists the
-/// members of the role `node`.
+/// The template values of any service, under `services.<name>`. The members of each role are a list
+/// under the role's name: `services.db.node` lists the members of the role `node`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct OtherServiceValues {
-    /// Its version.
+    /// The service's version.
     pub version: String,
-    /// The upstream keys of the inventory's `config:`, without those for single hosts.
+    /// The upstream keys of the inventory's `config:`, without the keys for individual hosts.
     pub config: BTreeMap<String, String>,
-    /// The values of its `settings`, secrets included, such as `services.db.settings.password`.
+    /// The values of the service's `settings`, including secrets, such as
+    /// `services.db.settings.password`.
     pub settings: BTreeMap<String, serde_json::Value>,
-    /// The folder of its package on the host of the instance; null if it is not installed there.
+    /// The directory of the service's package on the instance's host; null if the package is not
+    /// installed there.
     pub home: Option<String>,
-    /// The system user that runs it; empty on a host with `connection: local`.
+    /// The system user that runs the service; empty on a host with `connection: local`.
     pub user: String,
-    /// The members of its roles.
+    /// The members of the service's roles.
     #[serde(flatten)]
     pub members: BTreeMap<String, MemberList>,
 }
@@ -362,7 +371,7 @@ mod tests {
     use crate::TemplateRenderer;
 
     #[test]
-    fn shared_lists_are_read_like_others_also_under_the_names_of_roles() {
+    fn shared_member_list_is_readable_under_its_role_name() {
         let member = MemberValues {
             id: None,
             name: "db.node@pi1".to_owned(),

@@ -22,46 +22,50 @@ pub struct VersionSpec {
     #[serde(default)]
     pub requires: BTreeMap<ServiceName, String>,
     /// The newest versions of packages that this version runs with, such as `thing: "2"`. If the
-    /// cluster has a newer one, the service `thing2` is installed beside it, and is
+    /// cluster has a newer version, the service `thing2` is installed side by side with it, and is
     /// `services.thing` in this service's templates.
     #[serde(default)]
     pub at_most: BTreeMap<ServiceName, String>,
-    /// The releases of Linux that have this version, by code name, such as `trixie`. A new service
-    /// without a `version:` gets the one of its hosts, or the oldest if they differ.
+    /// The Linux releases that have this version, by code name, such as `trixie`. A new service
+    /// without a `version:` gets the version of its hosts' release, or the oldest version if the
+    /// hosts differ.
     #[serde(default)]
     pub releases: Vec<String>,
     /// Settings for which this version supports only the given value, for services whose versions
-    /// dropped a way to run.
+    /// dropped a mode of operation.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub settings: BTreeMap<String, serde_json::Value>,
-    /// The versions or lines (`3.9`) from which a running cluster can change to this one, one
-    /// member at a time. The other patches of its own line need not be listed.
+    /// The versions or release lines (`3.9`) from which a running cluster can change to this
+    /// version, one member at a time (rolling upgrade). The other patch releases of this version's
+    /// own line need not be listed.
     #[serde(default)]
     pub upgrade_from: Vec<String>,
-    /// Versions or lines from which this is not possible, each with the reason.
+    /// The versions or release lines from which an upgrade to this version is not possible, each
+    /// with the reason.
     #[serde(default)]
     pub no_upgrade_from: BTreeMap<String, String>,
-    /// If upstream no longer maintains this version: what that means for its users, such as a
-    /// known vulnerability. `sdtd status` and plans with changes show it as a warning.
+    /// The consequences for users, such as a known vulnerability, if upstream no longer maintains
+    /// this version. `sdtd status` and plans with changes show this text as a warning.
     #[serde(default)]
     pub end_of_life: Option<String>,
 }
 
-/// What stays pinned until an upgrade is finalized, so that the upgrade can be rolled back.
+/// The keys and feature levels that stay pinned until an upgrade is finalized, so that the upgrade
+/// can be rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FinalizationSpec {
-    /// The settings with which this applies. For services with several modes.
+    /// The settings with which this entry applies. For services with several modes.
     #[serde(default)]
     pub when: SettingCondition,
-    /// Upstream keys that are pinned to the earlier version. By key, this is the name of
-    /// a value of the version (`values`). Templates read the keys as the map `pinned`, which is
-    /// empty once the upgrade is finalized.
+    /// Upstream keys that are pinned to the earlier version. Each key maps to the name of an entry
+    /// in the version's `values`. Templates read the keys as the map `pinned`, which is empty once
+    /// the upgrade is finalized.
     #[serde(default)]
     pub pins: BTreeMap<String, String>,
-    /// Feature levels of the running service that stay as they are until a driver raises them.
-    /// For services that keep such levels in their own data.
+    /// Feature levels of the running service that stay unchanged until a driver raises them. For
+    /// services that keep such levels in their own data.
     #[serde(default)]
     pub raises: Option<FeatureRaiseSpec>,
 }
@@ -70,10 +74,10 @@ pub struct FinalizationSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FeatureRaiseSpec {
-    /// The driver action.
+    /// The driver action that raises the feature levels.
     pub action: DriverAction,
-    /// The name of the value of the version (`values`) with the new levels.
+    /// The name of the entry in the version's `values` that has the new feature levels.
     pub features: String,
-    /// What is raised, for messages, such as `its feature levels`.
+    /// A description of what is raised, for messages, such as `its feature levels`.
     pub text: String,
 }

@@ -1,4 +1,4 @@
-//! Loses messages on purpose, to test that the check reports it. Otherwise a good verdict would
+//! Loses messages on purpose, to test that the check reports it. Otherwise a passing verdict would
 //! prove nothing.
 //!
 //! On a separate topic that allows loss, the followers are paused until only the leader is in sync.
@@ -25,13 +25,13 @@ use super::target::{broker_id, prober_without};
 use super::topic_replicas::fetch_partitions;
 
 /// How many messages the leader acknowledges alone.
-const ALONE: u64 = 1000;
+const UNREPLICATED_MESSAGES: u64 = 1000;
 /// How long each step may take: followers fall out of sync after 30 s, a new controller takes a
 /// session timeout.
-const STEP: Duration = Duration::from_secs(120);
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// After how many seconds, plus a grace period, hosts end this drill's faults by themselves.
-const LONGEST: u64 = 400;
-const PAUSE: Duration = Duration::from_millis(500);
+const MAX_FAULT_SECONDS: u64 = 400;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Makes the cluster lose acknowledged messages, and returns the evidence in sentences. The load is
 /// stopped, and all faults are ended.
@@ -54,7 +54,7 @@ pub async fn lose_acknowledged_messages(
     let followers = loss.find_followers().await?;
     let result = loss.run(&followers, load).await;
 
-    // Whatever happened, all must run again.
+    // Revert the faults even if the drill has failed, so that all members run again.
     let mut all = followers;
     all.push(target);
     let lifted = loss.end_faults(&all).await;
@@ -64,10 +64,10 @@ pub async fn lose_acknowledged_messages(
 /// Describes the deliberate loss that the verdict reports.
 ///
 /// # Errors
-/// A message that the check missed the loss: a reading found all messages, or the verdict is good
-/// all the same.
+/// A message that the check missed the loss: a read pass found all messages, or the verdict is
+/// good despite the loss.
 pub fn judge_lost_messages(verdict: &LoadVerdict) -> Result<String, String> {
-    let least = verdict
+    let min_lost = verdict
         .rounds
         .iter()
         .map(|round: &ReadPass| round.lost.len() + round.other.len())
@@ -76,14 +76,15 @@ pub fn judge_lost_messages(verdict: &LoadVerdict) -> Result<String, String> {
     let acked = verdict.acked;
     let readings = verdict.rounds.len();
 
-    if least == 0 || verdict.good {
+    if min_lost == 0 || verdict.good {
         let cause = "messages were lost on purpose, but the check did not notice it";
         return Err(format!(
-            "{cause}: in {readings} readings, the smallest number of missing messages is {least}"
+            "{cause}: in {readings} readings, the smallest number of missing messages is {min_lost}"
         ));
     }
     Ok(format!(
-        "noticed: {least} of {acked} acknowledged messages are lost, in each of {readings} readings"
+        "noticed: {min_lost} of {acked} acknowledged messages are lost, in each of {readings} \
+         readings"
     ))
 }
 
@@ -134,24 +135,24 @@ impl<'a> DataLossDrill<'a> {
             self.begin_fault(follower, FaultSpec::Pause).await?;
         }
 
-        // Paused followers don't answer, so only the target is asked.
+        // Paused followers don't respond, so only the target is queried.
         let target_id = broker_id(self.target);
         let view = &self.context.prober.view;
         let only_target = [self.target.id.clone()].into();
-        let itself = self.context.prober.with_view(
+        let target_prober = self.context.prober.with_view(
             view.with_role_members(&RoleRef::of_instance(&self.target.id), &only_target),
         );
         let is_only_in_sync_on_target =
             |p: &PartitionInfo| p.leader == target_id && p.in_sync.len() == 1;
         self.wait_for_partition(
-            &itself,
+            &target_prober,
             "only the leader is in sync",
             is_only_in_sync_on_target,
         )
         .await?;
 
         let since = unix_time_ms();
-        load.wait_for_acknowledgements(since, ALONE, &self.context.stop)
+        load.wait_for_acknowledgements(since, UNREPLICATED_MESSAGES, &self.context.stop)
             .await?;
 
         // Stop the load first, so that it writes nothing to the new leader.
@@ -172,7 +173,8 @@ impl<'a> DataLossDrill<'a> {
                 self.target.id
             ),
             format!(
-                "it acknowledged {ALONE} messages and was killed; a broker without them became the leader"
+                "it acknowledged {UNREPLICATED_MESSAGES} messages and was killed; a broker \
+                 without them became the leader"
             ),
         ])
     }
@@ -193,11 +195,14 @@ impl<'a> DataLossDrill<'a> {
                 return Ok(());
             }
             self.context.check_not_interrupted()?;
-            if began.elapsed() > STEP {
-                let cause = format!("this did not happen within {} s: {what}", STEP.as_secs());
+            if began.elapsed() > STEP_TIMEOUT {
+                let cause = format!(
+                    "this did not happen within {} s: {what}",
+                    STEP_TIMEOUT.as_secs()
+                );
                 return Err(Problem::new(ErrorCode::FaultFailed, cause));
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -210,7 +215,7 @@ impl<'a> DataLossDrill<'a> {
             units: vec![member.unit.clone()],
             own_ports: Vec::new(),
             other_ports: Vec::new(),
-            seconds: LONGEST,
+            seconds: MAX_FAULT_SECONDS,
             patience: Duration::ZERO,
         };
         self.context
@@ -240,7 +245,7 @@ mod tests {
     use sdtd_driver::drill::TopicPosition;
 
     #[test]
-    fn a_loss_that_one_reading_does_not_tell_of_is_a_blind_verdict() {
+    fn loss_missed_by_any_read_pass_fails_the_self_test() {
         let lost = vec![
             TopicPosition {
                 partition: 0,
@@ -259,9 +264,9 @@ mod tests {
             ..LoadVerdict::default()
         };
         let both = vec![round(lost.clone()), round(lost.clone())];
-        let said = judge_lost_messages(&verdict(both.clone(), false)).unwrap();
+        let evidence = judge_lost_messages(&verdict(both.clone(), false)).unwrap();
         assert_eq!(
-            said,
+            evidence,
             "noticed: 3 of 10 acknowledged messages are lost, in each of 2 readings"
         );
         for blind in [

@@ -9,8 +9,7 @@ use tokio::time::Instant;
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::ServiceDriver;
-use sdtd_host::lock;
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{HostStatePaths, lock};
 use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
@@ -23,7 +22,7 @@ use super::drill_spec::DrillSpec;
 use super::self_invocation::SelfInvocation;
 
 /// How many messages each partition must have acknowledged before, during and after a fault.
-pub(super) const LEAST: u64 = 20;
+pub(super) const MIN_ACKS: u64 = 20;
 
 /// What all drills of a run share: the cluster, its hosts, the service under load, and where
 /// reports go.
@@ -37,7 +36,7 @@ pub struct DrillContext {
     /// The service's driver.
     pub driver: Arc<dyn ServiceDriver>,
     /// The paths of sdtd's state on each host.
-    pub places: BTreeMap<HostName, HostStatePaths>,
+    pub state_paths: BTreeMap<HostName, HostStatePaths>,
     /// The folder on each host that stores how to end a fault.
     pub fault_folders: BTreeMap<HostName, String>,
     /// The SSH ports of hosts, which a network fault must not block.
@@ -50,7 +49,7 @@ pub struct DrillContext {
     pub run_id: String,
     /// How long to wait for the cluster's lock.
     pub lock_wait: Duration,
-    /// Lets writes pause this many times as long as a drill allows.
+    /// The factor by which a drill's limit on write pauses is multiplied.
     pub slack: u32,
     /// Set when the run must end.
     pub stop: StopSignal,
@@ -71,7 +70,7 @@ impl DrillContext {
             name: host.to_string(),
             remote: self.prober.connected_hosts.get(host)?,
             dir: self.fault_folders.get(host)?.clone(),
-            state_paths: self.places.get(host)?.clone(),
+            state_paths: self.state_paths.get(host)?.clone(),
         })
     }
 
@@ -119,11 +118,11 @@ impl DrillContext {
             timeout: self.lock_wait,
             stop: &self.stop,
         };
-        let locked = lock::with_lock(hosts, &self.places, &self.run_id, wait, async |_| {
+        let locked = lock::with_lock(hosts, &self.state_paths, &self.run_id, wait, async |_| {
             work().await
         });
         locked.await.map_err(|failure| {
-            let first = failure.problems.into_iter().next();
+            let first = failure.to_problems().into_iter().next();
             first.unwrap_or_else(|| {
                 Problem::new(ErrorCode::LockHeld, "the cluster's lock can't be taken")
             })
@@ -134,7 +133,7 @@ impl DrillContext {
     /// had one.
     ///
     /// # Errors
-    /// `FaultFailed` if a host can't be asked; `DrillLeftover` if a fault can't be ended.
+    /// `FaultFailed` if a host is unreachable; `DrillLeftover` if a fault can't be ended.
     pub async fn end_leftover_faults(&self) -> Result<Vec<HostName>, Problem> {
         let hosts = self
             .fault_folders

@@ -2,15 +2,14 @@
 //!
 //! Before a fault begins, the host stores the script that ends it, and sets a timer to run that
 //! script. Whoever ends the fault, this drill, a later one or the timer, runs the same script. A
-//! host that can't be asked, or whose script fails, gives `FaultFailed`.
+//! host that is unreachable, or whose script fails, gives `FaultFailed`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
 
-use sdtd_host::RemoteHost;
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{HostStatePaths, RemoteHost};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
@@ -18,13 +17,13 @@ use sdtd_model::format::shell::quote;
 use super::drill_spec::FaultSpec;
 
 /// How long a query, or the start of a fault, may take on the host.
-const WITHIN: Duration = Duration::from_secs(30);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long ending a fault may take: it starts services, or waits for the host's timer to do so.
-const END_WITHIN: Duration = Duration::from_secs(120);
+const REVERT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How many seconds after a fault's planned end the host's timer ends it, if the drill has not.
-const GRACE: u64 = 30;
+const TIMER_GRACE_SECONDS: u64 = 30;
 /// The here-document delimiter of the script that is stored on the host to end a fault.
-const KEPT: &str = "@sdtd-kept";
+const REVERT_SCRIPT_DELIMITER: &str = "@sdtd-kept";
 
 /// The process of a unit: its ID and start time, which identify it, and its state, such as paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -53,17 +52,17 @@ pub type UnitProcesses = BTreeMap<String, Option<UnitProcess>>;
 pub struct HostFault {
     /// The kind of fault.
     pub fault: FaultSpec,
-    /// The instance that it is about.
+    /// The instance that the fault targets.
     pub target: String,
-    /// The units that it stops or pauses.
+    /// The units that the fault stops or pauses.
     pub units: Vec<String>,
     /// The ports of the host's instances, for network faults.
     pub own_ports: Vec<u16>,
     /// The ports of instances on other hosts, for network faults.
     pub other_ports: Vec<u16>,
-    /// How many seconds it lasts.
+    /// The fault's duration in seconds.
     pub seconds: u64,
-    /// How much longer it may take to begin, since stopping a service takes time.
+    /// The extra time allowed for injecting the fault, since stopping a service takes time.
     pub patience: Duration,
 }
 
@@ -143,10 +142,10 @@ impl DrillHost<'_> {
             Ok(Some(0)) => Ok(lines),
             Ok(code) => {
                 let code = code.map_or_else(|| "killed".to_owned(), |code| format!("exit {code}"));
-                let said: Vec<String> = lines.into_iter().filter(|l| !l.is_empty()).collect();
-                let said = said.join("; ");
+                let output: Vec<String> = lines.into_iter().filter(|l| !l.is_empty()).collect();
+                let output = output.join("; ");
                 Err(fault_problem(format!(
-                    "the drill's script ended with {code}: {said}"
+                    "the drill's script ended with {code}: {output}"
                 )))
             }
             Err(error) => {
@@ -159,8 +158,8 @@ impl DrillHost<'_> {
     /// Returns the process of each of these units; `None` for one that does not run.
     pub async fn find_processes(&self, units: &[String]) -> Result<UnitProcesses, Problem> {
         let quoted: Vec<String> = units.iter().map(|unit| quote(unit)).collect();
-        let text = self.script_text("", &format!("look {}", quoted.join(" ")));
-        let lines = self.run_script(&text, WITHIN).await?;
+        let text = self.script_text("", &format!("report_processes {}", quoted.join(" ")));
+        let lines = self.run_script(&text, SCRIPT_TIMEOUT).await?;
         Ok(lines
             .iter()
             .filter_map(|line| parse_process_line(line))
@@ -169,15 +168,15 @@ impl DrillHost<'_> {
 
     /// Asks the host whether an instance has data on a disk that the operating system does not use.
     pub async fn has_own_disk(&self, instance: &str) -> Result<bool, Problem> {
-        let text = self.script_text("", &format!("own_disk {} || :", quote(instance)));
-        Ok(!self.run_script(&text, WITHIN).await?.is_empty())
+        let text = self.script_text("", &format!("find_dedicated_disk {} || :", quote(instance)));
+        Ok(!self.run_script(&text, SCRIPT_TIMEOUT).await?.is_empty())
     }
 
     /// Returns how much space is left on a disk that a fault fills, in KiB; `None` without such a
     /// fault.
     pub async fn free_kib_on_filled_disk(&self) -> Result<Option<u64>, Problem> {
         let lines = self
-            .run_script(&self.script_text("", "left"), WITHIN)
+            .run_script(&self.script_text("", "report_free_space"), SCRIPT_TIMEOUT)
             .await?;
         let left = lines.iter().find_map(|line| line.strip_prefix("@left "));
         Ok(left.and_then(|left| left.parse().ok()))
@@ -185,7 +184,7 @@ impl DrillHost<'_> {
 
     /// Causes a fault. The host refuses if it still has the fault of another drill.
     pub async fn begin_fault(&self, id: &str, host_fault: &HostFault) -> Result<(), Problem> {
-        let timer = host_fault.seconds + host_fault.patience.as_secs() + GRACE;
+        let timer = host_fault.seconds + host_fault.patience.as_secs() + TIMER_GRACE_SECONDS;
         let text = self.begin_script(id, host_fault, timer);
         let text = text.ok_or_else(|| {
             Problem::new(
@@ -193,7 +192,7 @@ impl DrillHost<'_> {
                 "this fault does not concern a host",
             )
         })?;
-        let within = WITHIN + host_fault.patience;
+        let within = SCRIPT_TIMEOUT + host_fault.patience;
         self.run_script(&text, within).await.map(|_| ())
     }
 
@@ -203,10 +202,14 @@ impl DrillHost<'_> {
         let end = host_fault.script_call("end")?;
 
         let last = format!(
-            "[ \"$1\" != hold ] || {{ hold \"$2\"; exit; }}\nturn \"$1\" || exit 0\n{end}\ncode=$?\nrm -rf \"$dir\"\nexit $code"
+            "if [ \"$1\" = hold ]; then keep_disk_full \"$2\"; exit; fi\n\
+             claim_revert \"$1\" || exit 0\n{end}\ncode=$?\nrm -rf \"$dir\"\nexit $code"
         );
         let end_script = self.script_text(id, &last);
-        let call = format!("keep {timer} <<'{KEPT}' &&\n{end_script}{KEPT}\n{begin}");
+        let call = format!(
+            "arm_revert {timer} <<'{REVERT_SCRIPT_DELIMITER}' &&\n\
+             {end_script}{REVERT_SCRIPT_DELIMITER}\n{begin}"
+        );
         Some(self.script_text(id, &call))
     }
 
@@ -214,11 +217,11 @@ impl DrillHost<'_> {
     /// if the stored script does not work.
     pub async fn end_fault(&self) -> Result<bool, Problem> {
         let lines = self
-            .run_script(&self.script_text("", "lift"), END_WITHIN)
+            .run_script(&self.script_text("", "revert_fault"), REVERT_TIMEOUT)
             .await?;
         if lines.iter().any(|line| line == "@unended") {
-            let said: Vec<String> = lines.into_iter().filter(|l| !l.starts_with('@')).collect();
-            let cause = format!("{}: can't end the fault: {}", self.name, said.join("; "));
+            let output: Vec<String> = lines.into_iter().filter(|l| !l.starts_with('@')).collect();
+            let cause = format!("{}: can't end the fault: {}", self.name, output.join("; "));
             let help = "start what does not run with `sdtd start`; check the rest with `nft list tables`, `ip rule` and `ps`";
             return Err(Problem::new(ErrorCode::DrillLeftover, cause).with_help(help));
         }
@@ -248,7 +251,7 @@ mod tests {
     use super::*;
     use sdtd_host::{CommandChannel, LocalMachine, ShellHost};
 
-    /// A supervisor as simple as can be: a process that does nothing, and its number.
+    /// A minimal control script: it runs an idle process, and keeps its PID in a file.
     const CTL: &str = "#!/bin/sh\nd=${0%/*}\np=$(cat \"$d/pid\" 2>/dev/null)\ncase $1 in\n\
         pid) case $(ps -o stat= -p \"$p\") in '' | Z*) exit 1 ;; esac; echo \"$p\" ;;\n\
         start) \"$0\" pid >/dev/null || { setsid sleep 600 </dev/null >/dev/null 2>&1 & echo $! >\"$d/pid\"; } ;;\n\
@@ -266,7 +269,7 @@ mod tests {
         }
     }
 
-    /// A host of the inventory.
+    /// A local test host with the two running units `one` and `two`.
     struct Host {
         folder: tempfile::TempDir,
         remote: RemoteHost,
@@ -285,14 +288,18 @@ mod tests {
                 std::fs::write(&ctl, CTL).unwrap();
                 std::fs::set_permissions(&ctl, std::fs::Permissions::from_mode(0o755)).unwrap();
             }
-            let site = host.site();
-            site.run_script(&site.script_text("", "end_kill one two"), WITHIN)
+            let drill_host = host.drill_host();
+            drill_host
+                .run_script(
+                    &drill_host.script_text("", "end_kill one two"),
+                    SCRIPT_TIMEOUT,
+                )
                 .await
                 .unwrap();
             host
         }
 
-        fn site(&self) -> DrillHost<'_> {
+        fn drill_host(&self) -> DrillHost<'_> {
             let at = |name: &str| self.folder.path().join(name).display().to_string();
             let (state, incoming) = (at(""), at("incoming"));
             DrillHost {
@@ -307,12 +314,12 @@ mod tests {
             }
         }
 
-        async fn look(&self) -> UnitProcesses {
+        async fn processes(&self) -> UnitProcesses {
             let units = ["one", "two"].map(str::to_owned);
-            self.site().find_processes(&units).await.unwrap()
+            self.drill_host().find_processes(&units).await.unwrap()
         }
 
-        /// Whether a script that is kept here is at work.
+        /// Whether this host's stored revert script is running as a timer.
         fn has_timer(&self) -> bool {
             let own = self.folder.path().display().to_string();
             let ran = std::process::Command::new("ps")
@@ -339,10 +346,16 @@ mod tests {
                  chmod +x '{folder}/bin/sleep'\nPATH='{folder}/bin':$PATH\n"
             );
 
-            let fault = order(FaultSpec::Pause, &["one"]);
-            let begin = self.site().begin_script("a", &fault, MANUAL_TIMER).unwrap();
+            let fault = host_fault(FaultSpec::Pause, &["one"]);
+            let begin = self
+                .drill_host()
+                .begin_script("a", &fault, MANUAL_TIMER)
+                .unwrap();
             let script = install + &begin;
-            self.site().run_script(&script, WITHIN).await.unwrap();
+            self.drill_host()
+                .run_script(&script, SCRIPT_TIMEOUT)
+                .await
+                .unwrap();
         }
 
         fn expire_timer(&self) {
@@ -351,7 +364,7 @@ mod tests {
     }
 
     impl Drop for Host {
-        /// What a test started does not outlive it.
+        /// Kills the processes that the test has started.
         fn drop(&mut self) {
             for unit in ["one", "two"] {
                 let ctl = self.folder.path().join("units").join(unit).join("ctl");
@@ -367,7 +380,7 @@ mod tests {
         }
     }
 
-    fn order(fault: FaultSpec, units: &[&str]) -> HostFault {
+    fn host_fault(fault: FaultSpec, units: &[&str]) -> HostFault {
         HostFault {
             fault,
             target: "log.broker@here".to_owned(),
@@ -380,45 +393,45 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pause_is_seen_and_ended() {
+    async fn pause_is_observed_and_reverted() {
         let host = Host::new().await;
-        let before = host.look().await;
-        host.site()
-            .begin_fault("a", &order(FaultSpec::Pause, &["one"]))
+        let before = host.processes().await;
+        host.drill_host()
+            .begin_fault("a", &host_fault(FaultSpec::Pause, &["one"]))
             .await
             .unwrap();
-        let now = host.look().await;
+        let now = host.processes().await;
         assert_eq!(now["one"].unwrap().state, 'T');
         assert!(now["one"].unwrap().is_same_process(&before["one"].unwrap()));
         assert_ne!(now["two"].unwrap().state, 'T');
         let second = host
-            .site()
-            .begin_fault("b", &order(FaultSpec::Kill, &["two"]))
+            .drill_host()
+            .begin_fault("b", &host_fault(FaultSpec::Kill, &["two"]))
             .await;
         assert!(second.unwrap_err().cause.contains("fault of another drill"));
-        assert!(host.site().end_fault().await.unwrap());
-        assert_ne!(host.look().await["one"].unwrap().state, 'T');
+        assert!(host.drill_host().end_fault().await.unwrap());
+        assert_ne!(host.processes().await["one"].unwrap().state, 'T');
         assert!(!host.has_fault());
         assert!(
-            !host.site().end_fault().await.unwrap(),
+            !host.drill_host().end_fault().await.unwrap(),
             "there is nothing left to end"
         );
     }
 
     #[tokio::test]
-    async fn all_are_killed_at_once_and_come_back_as_others() {
+    async fn power_off_kills_all_units_and_revert_starts_new_processes() {
         let host = Host::new().await;
-        let before = host.look().await;
-        host.site()
-            .begin_fault("a", &order(FaultSpec::PowerOff, &["one", "two"]))
+        let before = host.processes().await;
+        host.drill_host()
+            .begin_fault("a", &host_fault(FaultSpec::PowerOff, &["one", "two"]))
             .await
             .unwrap();
         wait_until("both units are down", async || {
-            host.look().await.values().all(Option::is_none)
+            host.processes().await.values().all(Option::is_none)
         })
         .await;
-        assert!(host.site().end_fault().await.unwrap());
-        let after = host.look().await;
+        assert!(host.drill_host().end_fault().await.unwrap());
+        let after = host.processes().await;
         for unit in ["one", "two"] {
             assert!(
                 !after[unit].unwrap().is_same_process(&before[unit].unwrap()),
@@ -428,40 +441,40 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_fault_that_nobody_ends_ends_by_itself() {
+    async fn timer_reverts_an_abandoned_fault() {
         let host = Host::new().await;
         host.pause_with_manual_timer().await;
-        assert_eq!(host.look().await["one"].unwrap().state, 'T');
+        assert_eq!(host.processes().await["one"].unwrap().state, 'T');
 
         host.expire_timer();
 
         wait_until("the fault ends", async || !host.has_fault()).await;
-        assert_ne!(host.look().await["one"].unwrap().state, 'T');
+        assert_ne!(host.processes().await["one"].unwrap().state, 'T');
     }
 
     #[tokio::test]
     async fn a_timer_leaves_the_fault_of_a_later_drill_alone() {
         let host = Host::new().await;
         host.pause_with_manual_timer().await;
-        assert!(host.site().end_fault().await.unwrap());
+        assert!(host.drill_host().end_fault().await.unwrap());
         wait_until("the timer ends with its fault", async || !host.has_timer()).await;
 
-        host.site()
-            .begin_fault("b", &order(FaultSpec::Pause, &["two"]))
+        host.drill_host()
+            .begin_fault("b", &host_fault(FaultSpec::Pause, &["two"]))
             .await
             .unwrap();
         host.expire_timer();
         tokio::time::sleep(Duration::from_millis(1500)).await;
-        assert_eq!(host.look().await["two"].unwrap().state, 'T');
-        assert!(host.site().end_fault().await.unwrap());
+        assert_eq!(host.processes().await["two"].unwrap().state, 'T');
+        assert!(host.drill_host().end_fault().await.unwrap());
     }
 
     #[tokio::test]
-    async fn what_can_not_be_begun_is_told() {
+    async fn failed_fault_injection_is_reported() {
         let host = Host::new().await;
         let gone = host
-            .site()
-            .begin_fault("a", &order(FaultSpec::Kill, &["three"]))
+            .drill_host()
+            .begin_fault("a", &host_fault(FaultSpec::Kill, &["three"]))
             .await;
         assert!(
             gone.unwrap_err()
@@ -469,36 +482,56 @@ mod tests {
                 .starts_with("here: the drill's script ended with exit 1")
         );
         let none = host
-            .site()
-            .begin_fault("a", &order(FaultSpec::KillSdtd, &["one"]))
+            .drill_host()
+            .begin_fault("a", &host_fault(FaultSpec::KillSdtd, &["one"]))
             .await;
         assert!(none.unwrap_err().cause.contains("does not concern a host"));
     }
 
     #[tokio::test]
-    async fn a_disk_that_the_host_needs_itself_is_not_filled() {
+    async fn system_disk_is_never_filled() {
         let host = Host::new().await;
         let line = |id: &str| format!("{id} {}\n", host.folder.path().display());
         std::fs::write(host.folder.path().join("held"), line("log.broker@here")).unwrap();
-        assert!(!host.site().has_own_disk("log.broker@here").await.unwrap());
+        assert!(
+            !host
+                .drill_host()
+                .has_own_disk("log.broker@here")
+                .await
+                .unwrap()
+        );
         let full = host
-            .site()
-            .begin_fault("a", &order(FaultSpec::DiskFull, &["one"]))
+            .drill_host()
+            .begin_fault("a", &host_fault(FaultSpec::DiskFull, &["one"]))
             .await;
         let cause = full.unwrap_err().cause;
         assert!(cause.contains("are not on a separate disk"), "{cause}");
-        assert_eq!(host.site().free_kib_on_filled_disk().await.unwrap(), None);
-        assert!(host.site().end_fault().await.unwrap());
-        // Another one's folders are not its own; those of /proc are no disk of this host's.
+        assert_eq!(
+            host.drill_host().free_kib_on_filled_disk().await.unwrap(),
+            None
+        );
+        assert!(host.drill_host().end_fault().await.unwrap());
+        // Only the instance's own directories count. /proc stands in for a dedicated disk.
         let other = format!("log.broker@there /proc\n{}", line("log.broker@here"));
         std::fs::write(host.folder.path().join("held"), other).unwrap();
-        assert!(!host.site().has_own_disk("log.broker@here").await.unwrap());
-        assert!(host.site().has_own_disk("log.broker@there").await.unwrap());
+        assert!(
+            !host
+                .drill_host()
+                .has_own_disk("log.broker@here")
+                .await
+                .unwrap()
+        );
+        assert!(
+            host.drill_host()
+                .has_own_disk("log.broker@there")
+                .await
+                .unwrap()
+        );
     }
 
     #[test]
-    fn ports_are_cut_by_number() {
-        let call = order(FaultSpec::CutNetwork, &[]).script_call("begin");
+    fn network_cut_passes_comma_separated_ports() {
+        let call = host_fault(FaultSpec::CutNetwork, &[]).script_call("begin");
         assert_eq!(call.as_deref(), Some("begin_cut '9092,2181' '9092'"));
     }
 }

@@ -15,7 +15,7 @@ use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::unix_time_ms;
 use sdtd_plan_model::InstanceView;
 
-use super::drill_context::{DrillContext, LEAST, elapsed_ms};
+use super::drill_context::{DrillContext, MIN_ACKS, elapsed_ms};
 use super::drill_spec::{DrillSpec, FaultSpec};
 use super::history::{Milestone, PastDrill, Timeline, count_lost_messages};
 use super::observer::{self, TargetObserver};
@@ -24,17 +24,17 @@ use super::target::{self, candidate_targets};
 use super::{data_loss, health, killed_move, killed_restart, topic_replicas};
 
 /// How long the cluster may take to become healthy.
-const WHOLE: Duration = Duration::from_secs(180);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Whether a drill succeeded, failed, or could not run on this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DrillOutcome {
-    /// It found nothing wrong.
+    /// The drill passed.
     Good,
-    /// It found something wrong, or did not get to its end.
+    /// The drill found a problem, or did not complete.
     Bad,
-    /// It did not run, because the cluster has no suitable target.
+    /// The drill was skipped, because the cluster has no suitable target.
     NotHere,
 }
 
@@ -45,11 +45,11 @@ pub struct DrillReport {
     pub name: String,
     /// What the drill does, in a few words.
     pub title: String,
-    /// How it ended.
+    /// Whether the drill passed, failed or was skipped.
     pub ended: DrillOutcome,
     /// The instance, role or topic that the fault was about.
     pub target: Option<String>,
-    /// What was observed of the fault.
+    /// The observations that prove the fault, in sentences.
     pub evidence: Vec<String>,
     /// Everything that is wrong with the fault, the load or the cluster.
     pub wrong: Vec<String>,
@@ -58,7 +58,7 @@ pub struct DrillReport {
     /// The longest time since the fault began in which a partition acknowledged nothing, in
     /// milliseconds.
     pub pause_ms: Option<u64>,
-    /// How long such a pause may be, in milliseconds, if the drill limits it.
+    /// The longest allowed pause of writes, in milliseconds, if the drill limits it.
     pub allowed_ms: Option<u64>,
     /// How long the cluster took to become healthy after the fault, in milliseconds.
     pub recovery_ms: Option<u64>,
@@ -70,12 +70,12 @@ pub struct DrillReport {
     pub record: PathBuf,
     /// The verdict on the load: which messages were lost, if any.
     pub verdict: Option<LoadVerdict>,
-    /// What happened when.
+    /// The drill's milestones with their times.
     pub timeline: Timeline,
 }
 
 impl DrillReport {
-    /// Returns what is kept of this run of `drill`, which has just ended.
+    /// Returns the history entry for this run of `drill`, which has just ended.
     #[must_use]
     pub fn to_past_drill(&self, drill: &DrillSpec) -> PastDrill {
         PastDrill {
@@ -170,7 +170,7 @@ fn describe_long_pause(pause: Option<u64>, allowed: Option<u64>) -> Option<Strin
 /// Deletes the load's record, and the output of the load and of the killed run.
 fn remove_local_files(record: &Path) {
     for extension in ["record", "output", "run"] {
-        // What can't be deleted harms nobody.
+        // A leftover file is harmless, so a failure is only logged.
         let file = record.with_extension(extension);
         if let Err(error) = std::fs::remove_file(&file)
             && error.kind() != std::io::ErrorKind::NotFound
@@ -196,7 +196,7 @@ impl DrillRun<'_> {
     /// report.
     ///
     /// The cluster's lock is held throughout, except while another sdtd runs for the drill to kill:
-    /// that one needs the lock itself.
+    /// that child process needs the lock itself.
     async fn run_phases(&mut self) -> Result<(), Problem> {
         let context = self.context;
         if !self.drill.fault.kills_sdtd() {
@@ -255,7 +255,7 @@ impl DrillRun<'_> {
             self.context.events.emit_warning(problem);
         }
 
-        health::wait_until_healthy(self.context, WHOLE).await?;
+        health::wait_until_healthy(self.context, HEALTH_TIMEOUT).await?;
         let (topic, record) = (&self.report.topic, &self.report.record);
         let kind = match self.drill.fault {
             FaultSpec::Lose => LoadTopicKind::Loses,
@@ -268,7 +268,7 @@ impl DrillRun<'_> {
             record,
             kind,
         )?);
-        load.wait_for_acknowledgements(0, LEAST, &self.context.stop)
+        load.wait_for_acknowledgements(0, MIN_ACKS, &self.context.stop)
             .await?;
         self.context.report_progress(
             self.drill,
@@ -306,9 +306,9 @@ impl DrillRun<'_> {
         host.begin_fault(&self.id, &order).await?;
 
         // The fault is ended even if observing it fails.
-        let lasted = watch.observe_during_fault(&host, load, from).await;
-        let lifted = host.end_fault().await;
-        let back = match (&lasted, &lifted) {
+        let observed = watch.observe_during_fault(&host, load, from).await;
+        let reverted = host.end_fault().await;
+        let back = match (&observed, &reverted) {
             (Ok(()), Ok(_)) => watch.observe_recovery(&host, from).await,
             _ => Ok(()),
         };
@@ -322,7 +322,7 @@ impl DrillRun<'_> {
         if self.observations.is_recovered(self.drill.fault) {
             self.report.note_milestone(Milestone::Back);
         }
-        lasted.and(lifted.map(|_| ())).and(back)
+        observed.and(reverted.map(|_| ())).and(back)
     }
 
     async fn kill_restart(&mut self) -> Result<(), Problem> {
@@ -374,14 +374,14 @@ impl DrillRun<'_> {
         self.report.wrong = proof.missing;
 
         let began = Instant::now();
-        let recovery = health::wait_until_healthy(context, WHOLE).await;
+        let recovery = health::wait_until_healthy(context, HEALTH_TIMEOUT).await;
         context.check_not_interrupted()?;
         // Check for lost messages even if the cluster is not healthy.
         let within = match recovery {
             Ok(()) => {
                 self.report.recovery_ms = Some(elapsed_ms(began));
                 self.report.note_milestone(Milestone::InSync);
-                WHOLE
+                HEALTH_TIMEOUT
             }
             Err(problem) => {
                 self.report.wrong.push(problem.cause);
@@ -398,11 +398,11 @@ impl DrillRun<'_> {
 
         // A drill that loses messages on purpose has no window: its load has stopped already.
         if let Some(window) = self.report.window {
-            let went_on = load
-                .wait_for_acknowledgements(window.to, LEAST, &context.stop)
+            let resumed = load
+                .wait_for_acknowledgements(window.to, MIN_ACKS, &context.stop)
                 .await;
             context.check_not_interrupted()?;
-            let wrong = went_on.err().map(|problem| problem.cause);
+            let wrong = resumed.err().map(|problem| problem.cause);
             self.report.wrong.extend(wrong);
             self.report.pause_ms = load.longest_pause_ms(window.from);
             self.report.allowed_ms = allowed_pause_ms(self.drill, context.slack);
@@ -414,7 +414,7 @@ impl DrillRun<'_> {
         let check = LoadCheck {
             record: self.report.record.clone(),
             window: self.report.window,
-            least: LEAST,
+            least: MIN_ACKS,
             stalls: self.drill.stalls,
             within,
         };
@@ -440,14 +440,14 @@ impl DrillRun<'_> {
     /// so that they can be inspected.
     async fn clean_up(&mut self, done: Result<(), Problem>) {
         let context = self.context;
-        let unended = match &self.target {
+        let revert_error = match &self.target {
             Some(target) if done.is_err() => match context.drill_host(&target.id.host) {
                 Some(host) => host.end_fault().await.err(),
                 None => None,
             },
             _ => None,
         };
-        let wrong = done.err().into_iter().chain(unended);
+        let wrong = done.err().into_iter().chain(revert_error);
         self.report.wrong.extend(wrong.map(|problem| problem.cause));
 
         if let Some(load) = &mut self.load {
@@ -470,7 +470,7 @@ impl DrillRun<'_> {
         let outcome = match self.report.wrong.first() {
             None => Outcome::Ok {
                 detail: match self.drill.fault {
-                    // Its last evidence is the judgment, with the number of lost messages.
+                    // This drill's last evidence is the judgment, with the number of lost messages.
                     FaultSpec::Lose => self.report.evidence.last().cloned(),
                     _ => Some("no acknowledged message is lost".to_owned()),
                 },
@@ -511,7 +511,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_is_wrong_where_it_is_longer_than_the_drill_allows() {
+    fn write_pause_above_the_limit_is_reported() {
         let text = "title: t\ntarget: { roles: [mill.pump] }\ndo: kill\n";
         let drill = |more: &str| DrillSpec::parse("d", "d.yaml", &format!("{text}{more}")).unwrap();
         assert_eq!(allowed_pause_ms(&drill(""), 1), None);
@@ -519,12 +519,12 @@ mod tests {
         assert_eq!(allowed_pause_ms(&bound, 1), Some(28_000));
         assert_eq!(allowed_pause_ms(&bound, 3), Some(84_000));
         assert_eq!(describe_long_pause(Some(28_000), Some(28_000)), None);
-        let told = "writes paused for 28001 ms on a partition, but only 28000 ms are allowed";
+        let message = "writes paused for 28001 ms on a partition, but only 28000 ms are allowed";
         assert_eq!(
             describe_long_pause(Some(28_001), Some(28_000)).as_deref(),
-            Some(told)
+            Some(message)
         );
-        // Where nothing was acknowledged after it, that is told as such.
+        // If nothing was acknowledged after the fault, another check reports that.
         assert_eq!(describe_long_pause(None, Some(28_000)), None);
         assert_eq!(describe_long_pause(Some(99_000), None), None);
     }

@@ -10,7 +10,7 @@ use sdtd_model::units::Seconds;
 use sdtd_plan_model::RoleRef;
 
 /// The longest that a fault may last, in seconds.
-const LONGEST: u64 = 600;
+const MAX_FAULT_SECONDS: u64 = 600;
 
 const HEAD: &str = "\
 # Drills
@@ -220,9 +220,9 @@ impl DrillSpec {
         if self.target.roles.is_empty() {
             return contradiction("`target` has no role", "write `roles: [service.role]`");
         }
-        if lasts && !(1..=LONGEST).contains(&self.seconds) {
+        if lasts && !(1..=MAX_FAULT_SECONDS).contains(&self.seconds) {
             let cause = format!(
-                "`seconds` must be from 1 to {LONGEST}, not {}",
+                "`seconds` must be from 1 to {MAX_FAULT_SECONDS}, not {}",
                 self.seconds
             );
             return Some((cause, "write how many seconds the fault lasts"));
@@ -320,7 +320,7 @@ mod tests {
                         do: pause\nseconds: 10\nexpect: { in-sync: keeps, moves: true }\n";
 
     #[test]
-    fn a_drill_is_read() {
+    fn drill_file_is_parsed() {
         let drill = read(GOOD).unwrap();
         assert_eq!((drill.name.as_str(), drill.seconds), ("mine", 10));
         assert_eq!(drill.fault, FaultSpec::Pause);
@@ -330,8 +330,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_place_and_the_way_out() {
-        for (change, by, told) in [
+    fn invalid_drill_is_reported_with_file_and_remedy() {
+        for (change, by, expected) in [
             ("do: pause", "do: tickle", "mine.yaml: "),
             ("do: pause", "do: pause\nhow: hard", "how"),
             (
@@ -383,16 +383,16 @@ mod tests {
         ] {
             let text = GOOD.replace(change, by);
             assert_ne!(text, GOOD, "{change}");
-            let said = read(&text).unwrap_err();
+            let message = read(&text).unwrap_err();
             assert!(
-                said.starts_with("mine.yaml: ") && said.contains(told),
-                "{by}: {said}"
+                message.starts_with("mine.yaml: ") && message.contains(expected),
+                "{by}: {message}"
             );
         }
     }
 
     #[test]
-    fn the_built_in_drills_are_right_and_a_role_that_is_not_there_is_named() {
+    fn built_in_drills_are_valid_and_unknown_role_is_reported() {
         let catalog = Catalog::load(&[]).unwrap();
         assert!(DrillSpec::load_all(&catalog).unwrap().len() >= 8);
         let strange = read(GOOD)

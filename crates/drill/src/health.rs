@@ -14,10 +14,10 @@ use sdtd_run::verify::Prober;
 use super::drill_context::DrillContext;
 
 /// How long one probe may take before it counts as failed.
-const LOOK: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many failed probes an error message lists.
-const NAMED: usize = 3;
+const MAX_LISTED_FAILURES: usize = 3;
 
 /// Waits until all instances, quorums and services are healthy.
 ///
@@ -33,7 +33,7 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
 
         context.check_not_interrupted()?;
         if began.elapsed() > within {
-            let named: Vec<String> = wrong.into_iter().take(NAMED).collect();
+            let named: Vec<String> = wrong.into_iter().take(MAX_LISTED_FAILURES).collect();
             let cause = format!(
                 "the cluster is not healthy after {} s: {}",
                 within.as_secs(),
@@ -42,7 +42,7 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
             return Err(Problem::new(ErrorCode::ClusterNotHealthy, cause)
                 .with_help("`sdtd status` and `sdtd verify` show what is wrong"));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -59,19 +59,19 @@ async fn find_unhealthy(prober: &Prober) -> Vec<String> {
 
 async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     let prober = prober.with_shared_answers();
-    let mut asks = Vec::new();
+    let mut probes = Vec::new();
     for role in &prober.view.roles {
         for (n, member) in prober.view.members_of_role(&role.role).enumerate() {
             // A quorum is checked once, through its first member.
             let quorum = (n == 0 && role.quorum.is_some()).then_some(&Probe::Quorum);
-            asks.extend(role.ready.iter().chain(quorum).map(|probe| (probe, member)));
+            probes.extend(role.ready.iter().chain(quorum).map(|probe| (probe, member)));
         }
     }
 
-    let asked = asks.into_iter().map(|(probe, member)| {
+    let asked = probes.into_iter().map(|(probe, member)| {
         let prober = &prober;
         async move {
-            let answer = timeout(LOOK, prober.probe_instance(probe, member)).await;
+            let answer = timeout(PROBE_TIMEOUT, prober.probe_instance(probe, member)).await;
             let why = match &answer {
                 Ok(answer) => answer.reason()?.to_owned(),
                 Err(_) => "it does not answer".to_owned(),
@@ -89,7 +89,7 @@ async fn unhealthy_services(prober: &Prober) -> Vec<String> {
             continue;
         }
         for probe in probes {
-            let answer = timeout(LOOK, prober.probe_service(probe, service)).await;
+            let answer = timeout(PROBE_TIMEOUT, prober.probe_service(probe, service)).await;
             let why = match answer {
                 Ok(answer) => answer.reason().map(str::to_owned),
                 Err(_) => Some("it does not answer".to_owned()),

@@ -17,9 +17,9 @@ const FILE: &str = "drills.jsonl";
 pub enum Milestone {
     /// The fault begins.
     Fault,
-    /// The other members no longer count on the target.
+    /// The other members have detected the target's failure.
     Noticed,
-    /// Others lead what the target has led.
+    /// Other members have taken over the target's leadership.
     NewLeader,
     /// The fault is over, and the target runs again.
     Back,
@@ -28,7 +28,7 @@ pub enum Milestone {
 }
 
 impl Milestone {
-    /// Returns its name for people.
+    /// Returns the milestone's name for display.
     #[must_use]
     pub fn display_name(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ impl Milestone {
 }
 
 /// The milestones that were seen, in order, each with the milliseconds since the fault began. The
-/// cluster is asked about once a second, so each may have been that much earlier.
+/// cluster is polled about once a second, so a milestone may be recorded up to a second late.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timeline(pub Vec<(Milestone, u64)>);
 
@@ -56,26 +56,26 @@ impl Timeline {
     }
 }
 
-/// What is kept of a drill that has run.
+/// The history entry of a finished drill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastDrill {
-    /// When it ended, in milliseconds since 1970.
+    /// When the drill ended, in milliseconds since 1970.
     pub time_ms: u64,
-    /// What it does, in a few words.
+    /// What the drill does, in a few words.
     pub title: String,
-    /// The same in French, if the drill says it.
+    /// The title in French, if the drill has one.
     pub french_title: Option<String>,
     /// The instance, role or topic that the fault was about.
     pub target: Option<String>,
-    /// Everything that was wrong; empty if it passed.
+    /// The problems that the drill found; empty if it passed.
     pub wrong: Vec<String>,
     /// How many messages were acknowledged; `None` if they were not checked.
     pub acknowledged: Option<u64>,
-    /// How many of them were lost; `None` if they were not checked.
+    /// How many acknowledged messages were lost; `None` if they were not checked.
     pub lost: Option<usize>,
     /// The longest time in which a partition acknowledged nothing, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// What happened when.
+    /// The drill's milestones with their times.
     pub timeline: Timeline,
 }
 
@@ -98,7 +98,7 @@ impl PastDrill {
         drills
     }
 
-    /// Adds it to the drills of the cluster with this state folder.
+    /// Appends this entry to the drill history of the cluster with this state folder.
     ///
     /// # Errors
     /// The I/O error if the file can't be written.
@@ -112,8 +112,8 @@ impl PastDrill {
     }
 }
 
-/// Counts the acknowledged messages that the worst reading of the topic lacked, or found changed;
-/// `None` if it was never read.
+/// Counts the acknowledged messages that were missing or changed in the worst read pass; `None` if
+/// the topic was never read.
 #[must_use]
 pub fn count_lost_messages(verdict: &LoadVerdict) -> Option<usize> {
     let passes = verdict.rounds.iter();

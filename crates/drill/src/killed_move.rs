@@ -21,11 +21,11 @@ use super::self_invocation::last_output;
 use super::topic_replicas::fetch_partitions;
 
 /// How long to wait until replicas begin to move.
-const BEGINS: Duration = Duration::from_secs(120);
+const MOVE_START_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long to wait after the second run until all replicas are in sync.
-const ENDS: Duration = Duration::from_secs(120);
+const MOVE_END_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause between two checks. It is short, since small replicas are copied quickly.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Starts sdtd to change a topic's replication factor, kills it once data move, and repeats it.
 pub async fn run_and_kill_move(
@@ -82,7 +82,7 @@ async fn wait_until_moving(
 ) -> Result<bool, Problem> {
     let since = Instant::now();
     let mut awake = HostKeepAlive(since);
-    while since.elapsed() < BEGINS {
+    while since.elapsed() < MOVE_START_TIMEOUT {
         awake.keep_alive(context).await?;
         if !matches!(child.try_wait(), Ok(None)) {
             return Ok(false);
@@ -91,13 +91,13 @@ async fn wait_until_moving(
             return Ok(matches!(child.try_wait(), Ok(None)));
         }
         context.check_not_interrupted()?;
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(false)
 }
 
-/// Returns how many partitions have this many replicas, all in sync, once all do or the time is
-/// over.
+/// Waits until all partitions have this many replicas, all in sync, or the timeout expires. Returns
+/// the number of such partitions.
 async fn wait_until_moved(
     context: &DrillContext,
     topic: &str,
@@ -116,11 +116,11 @@ async fn wait_until_moved(
             .iter()
             .filter(is_moved)
             .count();
-        if done == partition_count || since.elapsed() > ENDS {
+        if done == partition_count || since.elapsed() > MOVE_END_TIMEOUT {
             return Ok(done);
         }
         context.check_not_interrupted()?;
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -21,11 +21,11 @@ use super::proof::KilledRun;
 use super::self_invocation::last_output;
 use super::target::candidate_targets;
 
-/// How long a run may take.
-const LONGEST: Duration = Duration::from_secs(1200);
-const PAUSE: Duration = Duration::from_millis(300);
+/// How long the child run of sdtd may take.
+const RUN_TIMEOUT: Duration = Duration::from_secs(1200);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How often idle hosts get a request, so that their connections stay open.
-const AWAKE: Duration = Duration::from_secs(10);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The process of each instance; `None` for one that does not run.
 type ProcessesByInstance = BTreeMap<InstanceId, Option<UnitProcess>>;
@@ -64,10 +64,10 @@ pub async fn run_and_kill_restart(
             break matches!(child.try_wait(), Ok(None));
         }
         context.check_not_interrupted()?;
-        if began.elapsed() > LONGEST {
+        if began.elapsed() > RUN_TIMEOUT {
             break false;
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     };
 
     // The run may have ended already.
@@ -124,14 +124,14 @@ pub(super) async fn run_again(
                 }
                 return Ok(status.code());
             }
-            Ok(None) if began.elapsed() < LONGEST => context.check_not_interrupted()?,
+            Ok(None) if began.elapsed() < RUN_TIMEOUT => context.check_not_interrupted()?,
             Ok(None) => return Ok(None),
             Err(error) => {
                 debug!(%error, "could not wait for the next run");
                 return Ok(None);
             }
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -152,11 +152,11 @@ impl HostKeepAlive {
     /// Sends a request to all hosts if the last one was at least 10 seconds ago, so that idle
     /// connections stay open.
     pub(super) async fn keep_alive(&mut self, context: &DrillContext) -> Result<(), Problem> {
-        if self.0.elapsed() < AWAKE {
+        if self.0.elapsed() < KEEP_ALIVE_INTERVAL {
             return Ok(());
         }
         let hosts = context
-            .places
+            .state_paths
             .keys()
             .filter_map(|host| context.drill_host(host));
         let each = hosts.map(|host| async move { host.find_processes(&[]).await.map(|_| ()) });

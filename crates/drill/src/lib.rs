@@ -1,14 +1,14 @@
 //! Fault drills: break a cluster on purpose under load, and prove that the fault happened and that
 //! nothing was lost.
 //!
-//! A drill is a YAML file ([`drill_spec`]). The drills of a run share a [`drill_context`], and
-//! [`drill_run`] takes each through these steps:
+//! A drill is a YAML file (`drill_spec`). The drills of a run share a `drill_context`, and
+//! `drill_run` takes each through these steps:
 //!
 //! 1. Wait until the cluster is healthy (`health`).
 //! 2. Start a load as a child process, which records each acknowledged message (`load_process`).
 //! 3. Choose the instance to break (`target`).
 //! 4. Cause the fault on its host (`drill_host`), watch its effects (`observer`), and end it. Three
-//!    faults have a course of their own: `killed_restart`, `killed_move` and `data_loss`.
+//!    faults have their own procedure: `killed_restart`, `killed_move` and `data_loss`.
 //! 5. Check that the fault was really observed (`proof`), that the cluster is healthy again, and
 //!    that each acknowledged message can be read.
 //!
@@ -16,12 +16,12 @@
 //! if the drill does not. So an interrupted drill leaves no fault behind.
 
 mod data_loss;
-pub mod drill_context;
+mod drill_context;
 mod drill_host;
-pub mod drill_run;
-pub mod drill_spec;
+mod drill_run;
+mod drill_spec;
 mod health;
-pub mod history;
+mod history;
 mod killed_move;
 mod killed_restart;
 mod load_process;
@@ -32,3 +32,8 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod topic_replicas;
+
+pub use drill_context::DrillContext;
+pub use drill_run::{DrillOutcome, DrillReport, SelfInvocation, run_drill};
+pub use drill_spec::{DrillSpec, FaultSpec, drill_reference};
+pub use history::{Milestone, PastDrill, count_lost_messages};

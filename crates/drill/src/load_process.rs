@@ -16,23 +16,24 @@ use sdtd_model::event::Problem;
 
 use super::self_invocation::{SelfInvocation, last_output};
 
-/// Messages a second, over all partitions.
+/// Messages per second, over all partitions.
 const RATE: &str = "200";
 const PARTITIONS: &str = "6";
-/// The number of partitions, and below the message size in bytes, for drills that move replicas.
-const MANY: &str = "12";
-const LARGE: &str = "5000";
+/// The number of partitions for drills that move replicas.
+const MOVE_PARTITIONS: &str = "12";
+/// The message size for drills that move replicas.
+const MOVE_MESSAGE_BYTES: &str = "5000";
 /// How long to wait for the required acknowledgements.
-const GOES_ON: Duration = Duration::from_secs(150);
+const ACK_TIMEOUT: Duration = Duration::from_secs(150);
 /// How long a load may take to stop, since it waits for outstanding acknowledgements.
-const END: Duration = Duration::from_secs(200);
-const PAUSE: Duration = Duration::from_millis(200);
+const STOP_TIMEOUT: Duration = Duration::from_secs(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What has been read so far of a load's growing record.
 #[derive(Debug, Default)]
 pub struct LoadRecordTail {
     /// The offset of the first line that is not read yet.
-    place: u64,
+    offset: u64,
     /// The number of partitions; 0 until the header is read.
     partitions: i32,
     /// The partition and the time of each acknowledgement.
@@ -44,11 +45,11 @@ impl LoadRecordTail {
     /// missing file.
     pub fn read_new_entries(&mut self, record: &Path) -> std::io::Result<()> {
         let mut file = match File::open(record) {
-            // The load makes it when it begins.
+            // The load creates the record only once it has started.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
             other => other?,
         };
-        file.seek(SeekFrom::Start(self.place))?;
+        file.seek(SeekFrom::Start(self.offset))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
 
@@ -66,7 +67,7 @@ impl LoadRecordTail {
                 self.partitions = header.partitions;
             }
         }
-        self.place += u64::try_from(complete_lines).unwrap_or_default();
+        self.offset += u64::try_from(complete_lines).unwrap_or_default();
         Ok(())
     }
 
@@ -77,8 +78,8 @@ impl LoadRecordTail {
             let is_recent_in_partition = |ack: &&(i32, u64)| ack.0 == p && ack.1 >= since_ms;
             self.acks.iter().filter(is_recent_in_partition).count()
         };
-        let least = (0..self.partitions).map(count_acknowledged).min();
-        u64::try_from(least.unwrap_or_default()).unwrap_or_default()
+        let min_acks = (0..self.partitions).map(count_acknowledged).min();
+        u64::try_from(min_acks.unwrap_or_default()).unwrap_or_default()
     }
 
     /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from
@@ -115,7 +116,13 @@ impl LoadTopicKind {
             Self::Loses => ["1", "--may-lose"].map(str::to_owned).into(),
             Self::Replicated(copies) => {
                 let copies = copies.to_string();
-                let options = [MANY, "--size", LARGE, "--replication", &copies];
+                let options = [
+                    MOVE_PARTITIONS,
+                    "--size",
+                    MOVE_MESSAGE_BYTES,
+                    "--replication",
+                    &copies,
+                ];
                 options.map(str::to_owned).into()
             }
         }
@@ -168,33 +175,34 @@ impl LoadProcess {
         Ok(self.tail.acknowledged_since(since_ms))
     }
 
-    /// Waits until each partition has acknowledged `least` messages since a time.
+    /// Waits until each partition has acknowledged `min_acks` messages since a time.
     ///
     /// # Errors
-    /// `DrillLoadFailed` if the load has ended, or after [`GOES_ON`]; or `Interrupted`.
+    /// `DrillLoadFailed` if the load has ended, or after [`ACK_TIMEOUT`]; or `Interrupted`.
     pub async fn wait_for_acknowledgements(
         &mut self,
         since_ms: u64,
-        least: u64,
+        min_acks: u64,
         stop: &StopSignal,
     ) -> Result<(), Problem> {
         let began = Instant::now();
         loop {
             let acked = self.acknowledged_since(since_ms)?;
-            if acked >= least {
+            if acked >= min_acks {
                 return Ok(());
             }
             if stop.is_requested() {
                 return Err(Problem::new(ErrorCode::Interrupted, "interrupted"));
             }
-            if began.elapsed() > GOES_ON {
-                let seconds = GOES_ON.as_secs();
+            if began.elapsed() > ACK_TIMEOUT {
+                let seconds = ACK_TIMEOUT.as_secs();
                 let cause = format!(
-                    "writes do not continue: within {seconds} s a partition acknowledged {acked} messages, and {least} are needed"
+                    "writes do not continue: within {seconds} s a partition acknowledged {acked} \
+                     messages, and {min_acks} are needed"
                 );
                 return Err(Problem::new(ErrorCode::DrillLoadFailed, cause));
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -208,13 +216,13 @@ impl LoadProcess {
     pub async fn stop(&mut self) -> Result<(), Problem> {
         // Closing its standard input asks the load to stop.
         drop(self.child.stdin.take());
-        match timeout(END, self.child.wait()).await {
+        match timeout(STOP_TIMEOUT, self.child.wait()).await {
             Ok(Ok(status)) if status.success() => Ok(()),
             Ok(Ok(status)) => {
-                let said = last_output(&self.output_file);
+                let output = last_output(&self.output_file);
                 Err(Problem::new(
                     ErrorCode::DrillLoadFailed,
-                    format!("the load ended with {status}: {said}"),
+                    format!("the load ended with {status}: {output}"),
                 ))
             }
             Ok(Err(error)) => Err(Problem::new(
@@ -226,7 +234,7 @@ impl LoadProcess {
                 if let Err(error) = self.child.kill().await {
                     debug!(%error, "could not kill the load");
                 }
-                let cause = format!("the load did not end within {} s", END.as_secs());
+                let cause = format!("the load did not end within {} s", STOP_TIMEOUT.as_secs());
                 Err(Problem::new(ErrorCode::DrillLoadFailed, cause))
             }
         }
@@ -240,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_growing_record_is_read_to_its_last_whole_line() {
+    fn growing_record_is_read_up_to_its_last_complete_line() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("record");
         let mut tail = LoadRecordTail::default();

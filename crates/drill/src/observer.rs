@@ -12,7 +12,7 @@ use sdtd_model::unix_time_ms;
 use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
-use super::drill_context::{DrillContext, LEAST};
+use super::drill_context::{DrillContext, MIN_ACKS};
 use super::drill_host::{DrillHost, HostFault};
 use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation, MemberSelector};
 use super::history::{Milestone, Timeline};
@@ -22,17 +22,17 @@ use super::target::{broker_id, find_by_probe, prober_without};
 use super::topic_replicas::fetch_partitions;
 
 /// The pause between two observations.
-const PAUSE: Duration = Duration::from_millis(700);
-/// How long a port may take to answer.
-const PORT: Duration = Duration::from_millis(1500);
+const POLL_INTERVAL: Duration = Duration::from_millis(700);
+/// How long a port may take to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long a probe of the target may take, times `--patience`. The peers are not watched meanwhile.
-const ANSWER: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the expected effects of a fault that has no duration.
-const PATIENCE: Duration = Duration::from_secs(90);
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the target may take to recover.
-const BACK: Duration = Duration::from_secs(180);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The default SSH port.
-const SSH: u16 = 22;
+const DEFAULT_SSH_PORT: u16 = 22;
 
 /// Describes the target's fault, without causing it.
 ///
@@ -70,17 +70,21 @@ pub fn host_fault(
 
     if drill.fault == FaultSpec::CutNetwork {
         let local = context
-            .places
+            .state_paths
             .get(host)
-            .is_none_or(|places| places.pidfiles);
-        let ssh = context.ssh_ports.get(host).copied().unwrap_or(SSH);
+            .is_none_or(|state_paths| state_paths.pidfiles);
+        let ssh = context
+            .ssh_ports
+            .get(host)
+            .copied()
+            .unwrap_or(DEFAULT_SSH_PORT);
         let is_cut_off = |port: u16| own_ports.contains(&port) || other_ports.contains(&port);
         if local {
             let cause = format!("{host} is a local host, so its network can't be cut");
             return Err(Problem::new(ErrorCode::FaultFailed, cause)
                 .with_help("run this drill on hosts that are reached over SSH"));
         }
-        if is_cut_off(ssh) || is_cut_off(SSH) || other_ports.is_empty() {
+        if is_cut_off(ssh) || is_cut_off(DEFAULT_SSH_PORT) || other_ports.is_empty() {
             let cause = format!("{host}: its network can't be cut without SSH");
             return Err(Problem::new(ErrorCode::FaultFailed, cause)
                 .with_help("a service uses the port of SSH, or the cluster has only one host"));
@@ -106,7 +110,7 @@ fn max_fault_duration(drill: &DrillSpec) -> Duration {
     if drill.fault.has_duration() {
         Duration::from_secs(drill.seconds)
     } else {
-        PATIENCE
+        EFFECT_TIMEOUT
     }
 }
 
@@ -163,8 +167,8 @@ impl<'a> TargetObserver<'a> {
     }
 
     /// Observes the target for the fault's duration. A fault without one is observed until the
-    /// expected effects show, among them new acknowledgements, or for [`PATIENCE`]. Missing effects
-    /// are no error here: the proof reports them.
+    /// expected effects show, among them new acknowledgements, or for [`EFFECT_TIMEOUT`]. Missing
+    /// effects are not an error here: the proof reports them.
     pub async fn observe_during_fault(
         &mut self,
         drill_host: &DrillHost<'_>,
@@ -175,10 +179,11 @@ impl<'a> TargetObserver<'a> {
         let lasts = Duration::from_secs(self.drill.seconds);
         loop {
             self.observe_once(drill_host, fault_start_ms).await?;
-            let goes_on = load.acknowledged_since(fault_start_ms)? >= LEAST || self.drill.stalls;
+            let are_writes_ok =
+                load.acknowledged_since(fault_start_ms)? >= MIN_ACKS || self.drill.stalls;
             let over = began.elapsed() >= lasts;
             if over
-                && (goes_on && self.has_seen_expected_effects()
+                && (are_writes_ok && self.has_seen_expected_effects()
                     || began.elapsed() >= max_fault_duration(self.drill))
             {
                 return Ok(());
@@ -186,14 +191,19 @@ impl<'a> TargetObserver<'a> {
 
             self.context.check_not_interrupted()?;
             let left = lasts.saturating_sub(began.elapsed());
-            sleep(if over { PAUSE } else { PAUSE.min(left) }).await;
+            sleep(if over {
+                POLL_INTERVAL
+            } else {
+                POLL_INTERVAL.min(left)
+            })
+            .await;
         }
     }
 
-    /// Observes the target until it is ready. After [`BACK`] it gives up without an error.
+    /// Observes the target until it is ready. Gives up silently after [`RECOVERY_TIMEOUT`].
     ///
-    /// It is back when its port opens for the last time. A member may open it and end again, for as
-    /// long as its peers hold its earlier session.
+    /// The target counts as back when its port opens for the last time. A member may open its port
+    /// and exit again for as long as its peers still hold its old session.
     pub async fn observe_recovery(
         &mut self,
         drill_host: &DrillHost<'_>,
@@ -205,7 +215,7 @@ impl<'a> TargetObserver<'a> {
             self.observations
                 .note_processes(drill_host.find_processes(&self.units).await?);
             // A killed broker may run again before its session has ended and the others react.
-            if let Some(partitions) = self.look_at_partitions().await {
+            if let Some(partitions) = self.poll_partitions().await {
                 self.note_milestones(&partitions, unix_time_ms().saturating_sub(fault_start_ms));
             }
 
@@ -220,11 +230,11 @@ impl<'a> TargetObserver<'a> {
                 return Ok(());
             }
 
-            if began.elapsed() > BACK {
+            if began.elapsed() > RECOVERY_TIMEOUT {
                 return Ok(());
             }
             self.context.check_not_interrupted()?;
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -250,7 +260,7 @@ impl<'a> TargetObserver<'a> {
         let (now, open, partitions, moved) = tokio::join!(
             drill_host.find_processes(&self.units),
             self.is_target_port_open(),
-            self.look_at_partitions(),
+            self.poll_partitions(),
             moved
         );
 
@@ -282,7 +292,7 @@ impl<'a> TargetObserver<'a> {
         let role = prober.view.role_view(&self.target.id);
         for probe in role.iter().flat_map(|role| &role.ready) {
             let answer = timeout(
-                ANSWER * prober.patience,
+                PROBE_TIMEOUT * prober.patience,
                 prober.probe_instance(probe, self.target),
             )
             .await;
@@ -299,7 +309,7 @@ impl<'a> TargetObserver<'a> {
             return false;
         };
         let address = (self.target.address.as_str(), port);
-        let connected = timeout(PORT, TcpStream::connect(address)).await;
+        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
         matches!(connected, Ok(Ok(_)))
     }
 
@@ -309,14 +319,14 @@ impl<'a> TargetObserver<'a> {
     }
 
     /// Asks the peers for the partitions of the load's topic; `None` if the target has none, or
-    /// nobody answers.
-    async fn look_at_partitions(&self) -> Option<Vec<PartitionInfo>> {
+    /// no peer responds.
+    async fn poll_partitions(&self) -> Option<Vec<PartitionInfo>> {
         self.target_broker_id()?;
         let partitions = fetch_partitions(self.context, &self.peer_prober, self.topic);
         match self.drill.expect.in_sync {
             Some(_) => partitions.await,
             // Only the timeline needs them, so the other observations must not wait.
-            None => timeout(PORT, partitions).await.ok()?,
+            None => timeout(CONNECT_TIMEOUT, partitions).await.ok()?,
         }
     }
 
@@ -326,14 +336,17 @@ impl<'a> TargetObserver<'a> {
         let target_id = broker_id(self.target).unwrap_or(-1);
         let behind = partitions
             .iter()
-            .filter(|one| one.replicas.contains(&target_id) && !one.in_sync.contains(&target_id))
+            .filter(|partition| partition.replicas.contains(&target_id))
+            .filter(|partition| !partition.in_sync.contains(&target_id))
             .count();
         if behind > 0 {
             self.timeline.note(Milestone::Noticed, after_ms);
         }
 
-        let mut leaders = partitions.iter().map(|one| one.leader);
-        if self.observations.led > 0 && leaders.all(|one| one.is_some_and(|id| id != target_id)) {
+        let mut leaders = partitions.iter().map(|partition| partition.leader);
+        if self.observations.led > 0
+            && leaders.all(|leader| leader.is_some_and(|id| id != target_id))
+        {
             self.timeline.note(Milestone::NewLeader, after_ms);
         }
         behind

@@ -20,9 +20,9 @@ pub struct FaultObservations {
     pub gone: BTreeSet<String>,
     /// Units whose process was paused.
     pub still: BTreeSet<String>,
-    /// Whether the target's port answered before the fault.
+    /// Whether the target's port accepted connections before the fault.
     pub was_open: bool,
-    /// Whether the target's port was ever without an answer.
+    /// Whether the target's port was ever unreachable during the fault.
     pub closed: bool,
     /// How many partitions of the load's topic the target led before the fault.
     pub led: usize,
@@ -45,20 +45,20 @@ pub struct FaultObservations {
 /// What was observed of a rolling restart in which sdtd was killed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct KilledRun {
-    /// Whether it was still running when it was killed.
+    /// Whether the run was still alive when it was killed.
     pub alive: bool,
-    /// How many members it had restarted.
+    /// How many members the run had restarted.
     pub restarted: usize,
     /// The number of members to restart.
     pub of: usize,
-    /// The exit code of the second run; `None` if that did not end.
+    /// The exit code of the second run; `None` if it timed out or was killed.
     pub again: Option<i32>,
 }
 
 /// What was observed of a move of replicas in which sdtd was killed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct KilledMove {
-    /// Whether it was still running when it was killed.
+    /// Whether the run was still alive when it was killed.
     pub alive: bool,
     /// For how many partitions data had begun to move.
     pub begun: usize,
@@ -66,7 +66,7 @@ pub struct KilledMove {
     pub done: usize,
     /// The number of partitions.
     pub of: usize,
-    /// The exit code of the second run; `None` if that did not end.
+    /// The exit code of the second run; `None` if it timed out or was killed.
     pub again: Option<i32>,
 }
 
@@ -304,12 +304,12 @@ mod tests {
         state: 'S',
         start: 100,
     });
-    const STILL: Option<UnitProcess> = Some(UnitProcess {
+    const PAUSED: Option<UnitProcess> = Some(UnitProcess {
         pid: 7,
         state: 'T',
         start: 100,
     });
-    /// The same number, another process.
+    /// Another process that reuses the PID of `A`.
     const B: Option<UnitProcess> = Some(UnitProcess {
         pid: 7,
         state: 'S',
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kill_is_proven_by_another_process_alone() {
+    fn kill_is_proven_only_by_a_new_process() {
         assert_eq!(missing("do: kill", &seen(&[None, B])), "");
         assert_eq!(
             missing("do: kill", &seen(&[A, B])),
@@ -359,12 +359,12 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_is_proven_by_a_process_that_stands_still() {
+    fn pause_is_proven_by_a_stopped_process() {
         let words = "do: pause\nseconds: 10";
-        assert_eq!(missing(words, &seen(&[STILL, A])), "");
+        assert_eq!(missing(words, &seen(&[PAUSED, A])), "");
         assert!(missing(words, &seen(&[A, A])).contains("a paused process was not observed"));
         let keeps = "do: pause\nseconds: 10\nexpect: { in-sync: keeps }";
-        let mut good = seen(&[STILL, A]);
+        let mut good = seen(&[PAUSED, A]);
         assert!(missing(keeps, &good).contains("did not report its replicas"));
         good.looks = 5;
         assert_eq!(missing(keeps, &good), "");
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_is_proven_by_a_port_that_answered_before_and_does_not() {
+    fn network_cut_is_proven_by_a_port_that_becomes_unreachable() {
         let words = "do: cut-network\nseconds: 10";
         let state = |was_open, closed| FaultObservations {
             was_open,
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_proven_by_room_that_is_not_there() {
+    fn full_disk_is_proven_by_zero_free_space() {
         let words = "do: disk-full\nseconds: 10";
         let state = |room| FaultObservations {
             room,
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn another_one_must_have_taken_over_where_that_is_expected() {
+    fn expected_failover_must_be_observed() {
         let words = "do: kill\nexpect: { moves: true }";
         let mut seen = seen(&[None, B]);
         assert!(missing(words, &seen).contains("no other member took over"));
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_is_killed_once_it_has_begun_and_is_done_by_the_next_run() {
+    fn killed_move_must_have_begun_and_be_completed_by_the_next_run() {
         let run = |alive, begun, done, again| {
             let moved = Some(KilledMove {
                 alive,
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_killed_in_its_middle_and_made_again() {
+    fn killed_restart_must_be_partial_and_be_completed_by_the_next_run() {
         let run = |alive, restarted, again| {
             let run = Some(KilledRun {
                 alive,

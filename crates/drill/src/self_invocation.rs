@@ -10,7 +10,7 @@ use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_run::fleet::sudo::SudoKeyring;
+use sdtd_run::fleet::SudoKeyring;
 
 /// The program, inventory and options with which drills start sdtd again.
 #[derive(Debug, Clone)]

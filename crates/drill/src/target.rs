@@ -16,15 +16,16 @@ use super::drill_spec::{DrillSpec, FaultSpec, MemberSelector};
 use super::topic_replicas::{fetch_partitions, replication_factors};
 
 /// How long to wait until a member matches the drill's selector.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// How long a member may take to answer a probe.
-const LOOK: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(500);
+const SELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a member may take to respond to a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns all members of the roles that a drill names as targets.
 pub fn candidate_targets<'a>(view: &'a ClusterView, drill: &DrillSpec) -> Vec<&'a InstanceView> {
-    let is_one = |m: &&InstanceView| drill.target.roles.iter().any(|role| role.0.includes(&m.id));
-    view.members.iter().filter(is_one).collect()
+    let is_candidate =
+        |m: &&InstanceView| drill.target.roles.iter().any(|role| role.0.includes(&m.id));
+    view.members.iter().filter(is_candidate).collect()
 }
 
 /// Returns the members of the drill's roles; for a full disk, those with a disk of their own.
@@ -36,7 +37,12 @@ pub async fn suitable_targets<'a>(
     drill: &DrillSpec,
 ) -> Result<Vec<&'a InstanceView>, Problem> {
     let all = candidate_targets(&context.prober.view, drill);
-    let is_local = |m: &&InstanceView| context.places.get(&m.id.host).is_none_or(|p| p.pidfiles);
+    let is_local = |m: &&InstanceView| {
+        context
+            .state_paths
+            .get(&m.id.host)
+            .is_none_or(|p| p.pidfiles)
+    };
     if all.is_empty() {
         let why = "this cluster has no instance of these roles";
         return Err(Problem::new(ErrorCode::NoDrillTarget, why));
@@ -74,7 +80,8 @@ async fn has_own_disk(context: &DrillContext, member: &InstanceView) -> Result<b
 /// Chooses the member that a drill targets, such as a leader.
 ///
 /// # Errors
-/// `NoDrillTarget` if no member is suitable, or none matches the selector within [`PATIENCE`].
+/// `NoDrillTarget` if no member is suitable, or none matches the selector within
+/// [`SELECTION_TIMEOUT`].
 pub async fn choose_target(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -94,7 +101,7 @@ pub async fn choose_target(
             return Ok(found.clone());
         }
 
-        if began.elapsed() > PATIENCE || context.stop.is_requested() {
+        if began.elapsed() > SELECTION_TIMEOUT || context.stop.is_requested() {
             let roles: Vec<String> = drill.target.roles.iter().map(|r| r.0.to_string()).collect();
             let cause = format!(
                 "no member of {} matches `which` of the drill",
@@ -103,7 +110,7 @@ pub async fn choose_target(
             return Err(Problem::new(ErrorCode::NoDrillTarget, cause)
                 .with_help("`sdtd status` shows the members and their roles"));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -137,7 +144,7 @@ pub async fn find_by_probe<'a>(
         MemberSelector::Any | MemberSelector::Leads => return None,
     };
     for member in all {
-        let answer = timeout(LOOK, prober.probe_instance(probe, member)).await;
+        let answer = timeout(PROBE_TIMEOUT, prober.probe_instance(probe, member)).await;
         if answer.is_ok_and(|answer| answer.is_yes() == wanted) {
             return Some(member);
         }

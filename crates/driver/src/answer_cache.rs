@@ -1,4 +1,4 @@
-//! Caches answers that several probes of one check of a cluster need.
+//! Caches the responses that several probes of one cluster check need.
 
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_shared_is_asked_once_and_by_its_name() {
+    async fn value_is_fetched_once_per_name() {
         let (shared, asked) = (AnswerCache::default(), AtomicUsize::new(0));
         let ask = |name: &'static str| {
             shared.get_or_ask(name, async {
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn questions_of_different_names_do_not_wait_for_each_other() {
+    async fn fetches_for_different_names_run_concurrently() {
         let (shared, asked) = (AnswerCache::default(), tokio::sync::Notify::new());
         let first = shared.get_or_ask("a", asked.notified());
         let second = shared.get_or_ask("b", async { asked.notify_one() });

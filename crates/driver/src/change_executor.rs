@@ -1,4 +1,4 @@
-//! Changes that a driver makes.
+//! The capability to apply a plan's changes to a running service.
 
 use async_trait::async_trait;
 
@@ -10,8 +10,7 @@ use crate::driver_request::DriverRequest;
 /// Applies planned changes to a running service, through the service's own protocol.
 #[async_trait]
 pub trait ChangeExecutor: Send + Sync {
-    /// Applies a change and waits until it is complete. It is safe to repeat, also after an
-    /// interruption.
+    /// Applies a change and waits until it is complete. Idempotent, also after an interruption.
     ///
     /// # Errors
     /// The service's refusal, or `ServiceTooSlow` if it does not complete the change in time.

@@ -19,14 +19,15 @@ pub struct DriverRequest<'a> {
     pub view: &'a ClusterView,
     /// The service that the request is for.
     pub service: &'a ServiceName,
-    /// The instance that the request is for, if it is for one.
+    /// The instance that the request is for; `None` for the service as a whole.
     pub member: Option<&'a InstanceView>,
-    /// Other instances that are stopped together with that one.
+    /// Other instances that are stopped together with `member`.
     pub companions: &'a [&'a InstanceView],
     /// Opens connections to the cluster's ports, with TLS where they need it.
     pub dialer: &'a Arc<dyn Dialer>,
     /// The passwords of logins, and sdtd's certificate for clients that connect by themselves.
     pub credentials: &'a Credentials,
-    /// Answers cached during the same check; `None` if every answer must be fresh, as for gates.
+    /// Responses cached during the same check; `None` if every response must be fresh, as for
+    /// gates.
     pub shared: Option<&'a AnswerCache>,
 }

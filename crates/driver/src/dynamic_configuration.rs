@@ -1,12 +1,11 @@
-//! Settings that a service takes while it runs, or stores in the cluster.
+//! Dynamic configuration: settings that change without a restart, or are stored in the cluster.
 
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 
 use sdtd_model::event::Problem;
-use sdtd_plan_model::ResourceChange;
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::{DynamicConfig, DynamicConfigDrift, ResourceChange};
 
 use crate::driver_request::DriverRequest;
 
@@ -21,8 +20,8 @@ pub trait DynamicConfiguration: Send + Sync {
         wanted: &BTreeMap<String, String>,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
-    /// Compares the settings that the request's instance uses with the desired ones; `None` if it
-    /// does not answer.
+    /// Compares the settings that the request's instance uses with the desired ones; `None` if the
+    /// instance does not respond.
     async fn compare_dynamic_config(
         &self,
         request: DriverRequest<'_>,

@@ -1,4 +1,4 @@
-//! Feature levels: the protocol and format versions that a cluster uses, even if its programs
+//! Feature levels: the protocol and format versions that a cluster uses, even if its binaries
 //! support newer ones.
 
 use async_trait::async_trait;

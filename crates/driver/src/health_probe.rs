@@ -1,4 +1,4 @@
-//! Probes: questions to an instance or a service that are answered by yes, not yet, or broken.
+//! Probes: health checks of an instance or a service, whose result is yes, not yet, or broken.
 
 use async_trait::async_trait;
 
@@ -18,7 +18,7 @@ pub enum ProbeAnswer {
     Yes(Option<String>),
     /// The condition does not hold yet, and why.
     NotYet(String),
-    /// The condition will not hold however long one waits, and why.
+    /// The condition is not expected to hold later either, and why.
     Broken(String),
 }
 

@@ -1,4 +1,4 @@
-//! The parts of a message in JSON, which has no type for bytes.
+//! Encodes the keys, values and headers of messages in JSON, which has no type for bytes.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
@@ -23,6 +23,11 @@ pub enum JsonBytes {
     },
 }
 
+/// The error of [`JsonBytes::decode`].
+#[derive(Debug, thiserror::Error)]
+#[error("invalid Base64: {0}")]
+pub struct InvalidBase64(#[from] base64::DecodeError);
+
 impl JsonBytes {
     /// Wraps bytes as text if they are UTF-8, else as Base64.
     #[must_use]
@@ -38,14 +43,11 @@ impl JsonBytes {
     /// Returns the bytes.
     ///
     /// # Errors
-    /// A reason for people, if the Base64 is not valid.
-    pub fn decode(self) -> Result<Bytes, String> {
+    /// A message for the user, if the Base64 is not valid.
+    pub fn decode(self) -> Result<Bytes, InvalidBase64> {
         match self {
             Self::Text(text) => Ok(text.into()),
-            Self::Binary { base64 } => BASE64_STANDARD
-                .decode(base64)
-                .map(Bytes::from)
-                .map_err(|error| format!("invalid Base64: {error}")),
+            Self::Binary { base64 } => Ok(BASE64_STANDARD.decode(base64)?.into()),
         }
     }
 }

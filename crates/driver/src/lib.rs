@@ -1,17 +1,17 @@
-//! What the engine asks of services in their own protocol, and what it has them change.
+//! The interface through which the engine queries and changes services in their own protocol.
 //!
-//! A driver is the client for one such protocol. A service descriptor names it
-//! (`driver: NAME/ACTION`), and [`DriverRegistry`] finds it by that name. What it can do is cut
-//! into small traits, each in a file of its own with the data that goes through it;
-//! [`ServiceDriver`] lists them. A caller asks for the one that it needs:
+//! A driver is the client for one such protocol. A service descriptor names it (`driver:
+//! NAME/ACTION`), and [`DriverRegistry`] finds it by that name. Its capabilities are small traits,
+//! each in its own file with its data types; [`ServiceDriver`] lists them. A caller requests the
+//! capability that it needs:
 //!
 //! ```text
 //! registry.get("NAME")?.topics()?.list_topics(request)
 //! ```
 //!
-//! Every driver answers probes ([`HealthProbe`]) and makes changes ([`ChangeExecutor`]). The other
-//! traits read, and return changes where something has to be done: these become part of a plan.
-//! Only [`Topics`] and [`Users`] also delete, and [`messaging`] uses the service as its clients do.
+//! Every driver runs probes ([`HealthProbe`]) and applies changes ([`ChangeExecutor`]). The other
+//! traits only read, and return the changes that are needed; these become part of a plan. Only
+//! [`Topics`] and [`Users`] also delete, and [`messaging`] uses the service as its clients do.
 
 mod answer_cache;
 mod change_executor;
@@ -39,7 +39,7 @@ pub use driver_request::DriverRequest;
 pub use dynamic_configuration::DynamicConfiguration;
 pub use feature_upgrade::FeatureUpgrade;
 pub use health_probe::{HealthProbe, ProbeAnswer};
-pub use json_bytes::JsonBytes;
+pub use json_bytes::{InvalidBase64, JsonBytes};
 pub use replica_placement::{RefillChanges, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal};
 pub use restart_impact::{OutageImpact, PlannedStops, RestartImpact};
 pub use service_driver::{DriverRegistry, ServiceDriver};

@@ -1,8 +1,8 @@
-//! Uses a running message service as its clients do: writes and reads messages, and looks at
+//! Uses a running message service as its clients do: produces and consumes messages, and inspects
 //! consumer groups.
 //!
-//! No call waits for a dead or frozen broker longer than its time limit, and none creates a topic
-//! by accident.
+//! No call waits for a dead or frozen broker longer than its timeout, and no call auto-creates a
+//! topic.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -38,11 +38,11 @@ pub trait Messaging: Send + Sync {
 }
 
 /// A client for the messages, offsets and consumer groups of a cluster. Calls fail if a needed
-/// broker does not answer.
+/// broker does not respond.
 #[async_trait]
 pub trait MessageClient: Send + Sync {
-    /// Lists all topics with their partitions but without settings, as the first broker that
-    /// answers knows them.
+    /// Lists all topics with their partitions but without settings, from the first broker that
+    /// responds.
     async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem>;
 
     /// Asks one broker for all topics, the partitions that it leads, and the groups that it
@@ -81,7 +81,7 @@ pub trait MessageClient: Send + Sync {
     ) -> Result<(), Problem>;
 
     /// Passes messages to `sink` until the end of the topic (unless following), a stop request, or
-    /// the sink has enough.
+    /// a `Break` from the sink.
     async fn consume(
         &self,
         options: &ConsumerOptions,
@@ -108,21 +108,21 @@ pub trait MessageClient: Send + Sync {
 /// A function that a producer calls with messages once all in-sync replicas have them.
 pub type AcknowledgementHandler<'a> = dyn FnMut(&[QueuedMessage]) + Send + 'a;
 
-/// Receives a consumer's messages and notes for the user, and can end the consumer when it takes or
-/// flushes messages.
+/// Receives a consumer's messages, and notes for the user. It can stop the consumer by returning
+/// `Break`.
 pub trait MessageSink: Send {
-    /// Takes a message, and returns `Break` if it is the last one wanted.
+    /// Accepts a message, and returns `Break` if no more are wanted.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()>;
 
     /// Delivers the accepted messages; on `Break` the consumer ends without committing them. Also
     /// called while idle.
     fn flush(&mut self) -> ControlFlow<()>;
 
-    /// Takes a note for the user, such as a new assignment or an unavailable partition.
+    /// Shows a note to the user, such as a new assignment or an unavailable partition.
     fn show_note(&mut self, text: &str);
 
-    /// Takes the offsets of a partition that the consumer can't read, since a transaction that
-    /// began before them is neither committed nor aborted.
+    /// Reports offsets of a partition that the consumer can't read, since a transaction that began
+    /// before them is neither committed nor aborted.
     fn note_open_transaction(&mut self, partition: &TopicPartition, hidden: Range<i64>) {
         self.show_note(&format!(
             "{partition}: an open transaction hides {} offsets, from {} on, until it ends or times out",
@@ -135,13 +135,13 @@ pub trait MessageSink: Send {
 /// A broker with the address at which clients inside the cluster's network reach it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct BrokerAddress {
-    /// Its ID in the service's protocol.
+    /// The broker's ID in the service's protocol.
     pub id: i32,
-    /// Its instance.
+    /// The instance that runs the broker.
     pub instance: InstanceId,
-    /// Its host name or IP address.
+    /// The broker's host name or IP address.
     pub address: String,
-    /// Its port for clients.
+    /// The broker's port for clients.
     pub port: u16,
 }
 
@@ -175,11 +175,11 @@ impl fmt::Display for TopicPartition {
 /// An offset for each of several partitions.
 pub type PartitionOffsets = BTreeMap<TopicPartition, i64>;
 
-/// The texts that a consumer has committed with its offsets; only those that are not empty.
+/// The metadata strings that a consumer has committed with its offsets; empty ones are left out.
 pub type OffsetMetadata = BTreeMap<TopicPartition, String>;
 
-/// A position in a partition: its start, its end, an offset, a distance from the end, or a time.
-/// One outside the stored messages means the nearer end.
+/// A position in a partition: its start, its end, an offset, a distance from the end, or a time. A
+/// position outside the stored messages is clamped to the nearer end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogPosition {
     /// The oldest stored message.
@@ -194,60 +194,61 @@ pub enum LogPosition {
     Time(i64),
 }
 
-/// What one broker reports at one moment.
+/// A snapshot of the topics, offsets and groups that one broker reports.
 #[derive(Debug, Clone, Default)]
 pub struct BrokerSample {
     /// All topics of the cluster, without their settings.
     pub topics: Vec<TopicInfo>,
-    /// The offsets of the stored messages in each partition that it leads.
+    /// The range of stored offsets in each partition that the broker leads.
     pub offsets: BTreeMap<TopicPartition, Range<i64>>,
-    /// The offset after the newest message, for those partitions that have more offsets after it:
-    /// markers of transactions, and aborted messages. A consumer there has read everything.
+    /// The offset after the newest message, for partitions whose log ends with transaction markers
+    /// or aborted messages. A consumer at this offset has no lag.
     pub message_ends: PartitionOffsets,
-    /// The bytes that its replicas take on disk, by topic.
+    /// The size in bytes of the broker's replicas on disk, by topic.
     pub topic_bytes: BTreeMap<String, u64>,
-    /// The groups that it coordinates.
+    /// The groups that the broker coordinates.
     pub groups: Vec<ConsumerGroup>,
 }
 
 /// A consumer group with its members and committed offsets.
 #[derive(Debug, Clone, Default)]
 pub struct ConsumerGroup {
-    /// Its name.
+    /// The group's name.
     pub name: String,
-    /// Its state in the service's terms, such as `Stable` or `Empty`.
+    /// The group's state in the service's terms, such as `Stable` or `Empty`.
     pub state: String,
-    /// Its members.
+    /// The group's members.
     pub members: Vec<GroupMember>,
-    /// The offset of the next message that it reads in each partition.
+    /// The committed offsets: the next message that the group reads in each partition.
     pub committed: PartitionOffsets,
-    /// What its program has stored with these offsets.
+    /// The metadata that was committed with the offsets.
     pub metadata: OffsetMetadata,
 }
 
 /// A running consumer in a group, with its assigned partitions.
 #[derive(Debug, Clone, Serialize)]
 pub struct GroupMember {
-    /// The ID that the coordinator gave it.
+    /// The member ID, assigned by the coordinator.
     pub id: String,
-    /// The name that its program gives itself.
+    /// The client ID, chosen by the member's program.
     pub client: String,
-    /// The address from which it connects.
+    /// The address from which the member connects.
     pub address: String,
-    /// The partitions that it reads.
+    /// The partitions assigned to the member.
     pub partitions: Vec<TopicPartition>,
 }
 
 /// The key, value, headers and timestamp of a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MessageContent {
-    /// Its key, if it has one.
+    /// The message's key, if it has one.
     pub key: Option<Bytes>,
-    /// Its value; `None` for a tombstone, which deletes its key from a compacted topic.
+    /// The message's value; `None` for a tombstone, which deletes its key from a compacted topic.
     pub value: Option<Bytes>,
-    /// Its headers in their order, as names with values. A name may repeat, and need not be UTF-8.
+    /// The message's headers in order, as names with values. A name may repeat, and need not be
+    /// UTF-8.
     pub headers: Vec<(Bytes, Option<Bytes>)>,
-    /// Its time in milliseconds since 1970.
+    /// The message's timestamp in Unix milliseconds.
     pub timestamp_ms: i64,
 }
 
@@ -259,26 +260,26 @@ impl MessageContent {
     }
 }
 
-/// A message that was read, with its place in the topic.
+/// A consumed message, with its partition and offset.
 #[derive(Debug, Clone)]
 pub struct StoredMessage {
-    /// The index of its partition.
+    /// The index of the message's partition.
     pub partition: i32,
-    /// Its offset in the partition.
+    /// The message's offset in the partition.
     pub offset: i64,
-    /// Its content.
+    /// The message's content.
     pub content: MessageContent,
 }
 
 /// A message that waits to be written.
 #[derive(Debug, Clone)]
 pub struct QueuedMessage {
-    /// Its partition; with `None` the hash of its key decides, or else the producer.
+    /// The target partition. With `None`, the key's hash decides, or else the producer.
     pub partition: Option<i32>,
-    /// When it should be sent. The producer only hands this back, so that latency can be counted
-    /// from it.
+    /// When the message should be sent. The producer only passes this back on acknowledgement, so
+    /// that latency can be measured from it.
     pub due: Instant,
-    /// Its content.
+    /// The message's content.
     pub content: MessageContent,
 }
 
@@ -286,13 +287,13 @@ pub struct QueuedMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BatchCompression {
-    /// Not at all.
+    /// No compression.
     None,
-    /// With LZ4.
+    /// LZ4 compression.
     Lz4,
 }
 
-/// The topic, compression and time limit of a producer.
+/// The topic, compression and delivery timeout of a producer.
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
     /// The topic, which must exist.
@@ -301,8 +302,8 @@ pub struct ProducerOptions {
     pub compression: BatchCompression,
     /// How long a partition may accept nothing before the producer fails.
     pub timeout: Duration,
-    /// The bytes of the largest batch that the topic takes; `None` leaves the check to the brokers,
-    /// which just close the connection if a request is far too large.
+    /// The size in bytes of the largest batch that the topic accepts; `None` leaves the check to
+    /// the brokers, which just close the connection if a request is far too large.
     pub max_batch_bytes: Option<usize>,
 }
 
@@ -326,25 +327,25 @@ pub struct ConsumerOptions {
     pub topic: String,
     /// The partitions.
     pub partitions: PartitionSelection,
-    /// Where it starts in partitions without a committed offset.
+    /// Where the consumer starts in partitions without a committed offset.
     pub from: LogPosition,
-    /// Whether it waits for new messages instead of ending.
+    /// Whether the consumer waits for new messages instead of ending.
     pub is_following: bool,
     /// How long a partition may be unavailable before it is reported as missing.
     pub timeout: Duration,
-    /// Ends the consumer in good order.
+    /// Stops the consumer gracefully.
     pub stop: StopSignal,
 }
 
 /// A topic to create for a benchmark.
 #[derive(Debug, Clone)]
 pub struct TemporaryTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// The brokers with a replica of each partition, the leader first.
     pub assignment: Vec<Vec<i32>>,
-    /// How long its messages stay if nobody deletes the topic.
+    /// The retention of the topic's messages, in case nobody deletes the topic.
     pub retention: Duration,
-    /// The size of its largest message in bytes.
+    /// The size of the topic's largest message in bytes.
     pub max_message_bytes: u64,
 }

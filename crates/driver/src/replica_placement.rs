@@ -1,4 +1,4 @@
-//! Where the replicas of partitions are, as members join, leave and start empty.
+//! The capability to place replicas as members join, leave, or start with an empty disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,7 +100,7 @@ pub struct RefillGoal<'a> {
     pub members: &'a [&'a InstanceView],
     /// Free disk space of members in bytes.
     pub free: &'a BTreeMap<InstanceId, u64>,
-    /// How many bytes per second a member may send, and receive, for this. `None`: no limit.
+    /// How many bytes per second a member may send, and receive, for the refill. `None`: no limit.
     pub throttle: Option<u64>,
 }
 

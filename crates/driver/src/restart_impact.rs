@@ -1,4 +1,4 @@
-//! What users lose while members are restarted.
+//! The capability to assess what becomes unavailable to clients while members restart.
 
 use async_trait::async_trait;
 
@@ -14,8 +14,8 @@ pub trait RestartImpact: Send + Sync {
     /// the restarts.
     ///
     /// # Errors
-    /// `OutageUnknown` if the service does not answer in time. If nothing accepts connections there
-    /// is no error, since no client is served anyway.
+    /// `OutageUnknown` if the service does not respond in time. If nothing accepts connections
+    /// there is no error, since no client is served anyway.
     async fn assess_outage(
         &self,
         request: DriverRequest<'_>,

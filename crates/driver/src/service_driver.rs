@@ -1,4 +1,4 @@
-//! Drivers by name, and what each can do.
+//! The driver trait with its optional capabilities, and the registry of drivers by name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::users::Users;
 use crate::value_discovery::ValueDiscovery;
 use crate::voters::Voters;
 
-/// A client for a service's own protocol. It answers probes, makes changes, and may have further
+/// A client for a service's own protocol. It runs probes, applies changes, and may have further
 /// capabilities.
 ///
 /// Each method returns one capability. `None` means that the service has nothing of the kind, or

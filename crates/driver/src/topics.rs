@@ -40,8 +40,8 @@ pub trait Topics: Send + Sync {
         deployed: &BTreeSet<String>,
     ) -> Vec<ResourceChange>;
 
-    /// Returns the settings with which a topic accepts every message that a topic can have held,
-    /// stores it unchanged, and deletes none.
+    /// Returns the settings for restoring messages: with them, a topic accepts any message that was
+    /// once stored, keeps it unchanged, and deletes none.
     fn loading_settings(&self, request: DriverRequest<'_>) -> BTreeMap<String, String>;
 
     /// Fetches the age at which messages are deleted in a topic with these settings of its own;
@@ -64,27 +64,27 @@ pub trait Topics: Send + Sync {
 /// An existing topic with its settings and partitions, as shown to users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct TopicInfo {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// Whether the topic is internal, rather than one of the users'.
     pub internal: bool,
-    /// The number of replicas of its partitions; the highest if they differ.
+    /// The topic's replication factor; the highest if its partitions differ.
     pub replication: usize,
     /// The settings of the topic itself, without inherited ones.
     pub config: BTreeMap<String, String>,
     /// The replicas that must be in sync for a write, inherited or not; `None` if it is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_in_sync: Option<usize>,
-    /// The size of the largest batch of messages that it takes, in bytes; `None` if it is unknown.
+    /// The size in bytes of the largest batch that the topic accepts; `None` if it is unknown.
     #[serde(skip)]
     pub max_batch_bytes: Option<usize>,
-    /// Its partitions.
+    /// The topic's partitions.
     pub partitions: Vec<PartitionInfo>,
 }
 
 impl TopicInfo {
-    /// Returns why one of its partitions refuses writes that wait for all replicas, as those of
-    /// current clients do; `None` if it takes them.
+    /// Returns why a partition of this topic rejects writes with `acks=all`, the default of current
+    /// clients; `None` if it accepts them.
     #[must_use]
     pub fn write_obstacle(&self, partition: &PartitionInfo) -> Option<WriteObstacle> {
         if partition.leader.is_none() {
@@ -98,16 +98,16 @@ impl TopicInfo {
     }
 }
 
-/// Why a partition takes no writes.
+/// Why a partition accepts no writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteObstacle {
-    /// No replica with all its messages is alive, so it can't be read either.
+    /// No in-sync replica is alive, so the partition can't be read either.
     NoLeader,
     /// Fewer replicas are in sync than the topic demands.
     TooFewInSync {
-        /// The replicas that are in sync.
+        /// The number of replicas that are in sync.
         in_sync: usize,
-        /// Those that a write needs.
+        /// The number of in-sync replicas that a write needs.
         needed: usize,
     },
 }
@@ -115,9 +115,9 @@ pub enum WriteObstacle {
 /// A partition with its leader and replicas, as shown to users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PartitionInfo {
-    /// Its index.
+    /// The partition's index.
     pub index: i32,
-    /// The ID of its leader; `None` if it has none.
+    /// The ID of the partition's leader; `None` if it has none.
     pub leader: Option<i32>,
     /// The IDs of the members that have a replica.
     pub replicas: Vec<i32>,

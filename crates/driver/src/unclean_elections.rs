@@ -1,4 +1,4 @@
-//! Unclean elections: the last way out for partitions whose in-sync replicas are all gone.
+//! Unclean leader elections: the last resort for partitions whose in-sync replicas are all gone.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,9 @@ pub trait UncleanElections: Send + Sync {
     /// Lists a topic's partitions (or only `partition`) that need an unclean election.
     ///
     /// # Errors
-    /// `UnknownTopic` if there is no such partition, `ElectionNotNeeded` if all have a leader or
-    /// one will get one, and `NoReplicaAlive` if one has no live replica.
+    /// `UnknownTopic` if there is no such partition, `ElectionNotNeeded` if all partitions have a
+    /// leader or one is about to get a leader, and `NoReplicaAlive` if a partition has no live
+    /// replica.
     async fn leaderless_partitions(
         &self,
         request: DriverRequest<'_>,
@@ -38,9 +39,9 @@ pub trait UncleanElections: Send + Sync {
 /// A partition without a leader, with the replica that an unclean election would choose.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LeaderlessPartition {
-    /// Its topic.
+    /// The partition's topic.
     pub topic: String,
-    /// Its index.
+    /// The partition's index.
     pub index: i32,
     /// The IDs of the members that have a replica.
     pub replicas: Vec<i32>,
@@ -48,6 +49,6 @@ pub struct LeaderlessPartition {
     pub last: Vec<i32>,
     /// The ID of the member that an unclean election would make the leader.
     pub next: i32,
-    /// The end offset of each replica that could be asked, by member.
+    /// The end offset of each replica that responded, by member ID.
     pub ends: BTreeMap<i32, i64>,
 }

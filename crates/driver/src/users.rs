@@ -1,4 +1,4 @@
-//! Logins of programs, and what they may do.
+//! The capability to manage client logins: their credentials and permissions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use crate::messaging::MessageClient;
 /// Compares and deletes the logins of a service, and tells clients how to use them.
 #[async_trait]
 pub trait Users: Send + Sync {
-    /// Compares the service's logins with the wanted ones. It checks each password by logging in.
+    /// Compares the service's logins with the wanted ones. Each password is checked by
+    /// authenticating with it.
     async fn compare_logins(
         &self,
         request: DriverRequest<'_>,
@@ -27,15 +28,16 @@ pub trait Users: Send + Sync {
     /// Deletes a login's password and permissions.
     async fn delete_login(&self, request: DriverRequest<'_>, login: &str) -> Result<(), Problem>;
 
-    /// Logs in as a program would, and returns a client that has only this login's permissions.
+    /// Authenticates as a client program would, and returns a client that has only this login's
+    /// permissions.
     async fn log_in(
         &self,
         request: DriverRequest<'_>,
         login: &LoginName,
     ) -> Result<Arc<dyn MessageClient>, Problem>;
 
-    /// Returns the `address:port` at which programs log in to an instance; `None` if it has no such
-    /// port.
+    /// Returns the `address:port` at which clients authenticate to an instance; `None` if it has no
+    /// such port.
     fn login_endpoint(&self, instance: &InstanceView) -> Option<String>;
 
     /// Returns ready-made configuration texts, including the password, for each kind of client, by
@@ -54,14 +56,14 @@ pub struct LoginComparison {
     pub outdated_monitors: BTreeSet<ServiceName>,
 }
 
-/// Everything that a program needs to log in.
+/// Everything that a client needs to connect and authenticate.
 #[derive(Serialize)]
 pub struct ClientAccess {
     /// The servers, as `HOST:PORT,HOST:PORT`.
     pub servers: String,
     /// The name of the login.
     pub login: LoginName,
-    /// Its password.
+    /// The login's password.
     pub password: String,
     /// The path of the file with the certificates of the cluster's authorities.
     pub ca_file: String,

@@ -1,5 +1,5 @@
-//! Values that a running service has and no record names, such as the id of a cluster that somebody
-//! else created.
+//! Discovers values of a running service that are in no host record, such as the ID of a cluster
+//! that another tool created.
 
 use async_trait::async_trait;
 

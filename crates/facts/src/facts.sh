@@ -1,8 +1,8 @@
-# One host's facts in one go: what is asked for stands in the variables above, one a line.
-# Each answer is a line of fields parted by tabs; a file's text has each line behind a bar. What a tool says as it says
-# it stands between the lines `raw`, with what it was asked, and `end-raw`.
-# Every process that is started costs a small board some milliseconds, a shell for a pipe as well: each tool is called
-# once for all, and nobody here reads what it says where that can be done at the other end.
+# Collects a host's facts in one round trip. The request is in the variables above; each list has one item per line.
+# Each fact is a line of tab-separated fields. The lines of a file's content are prefixed with `|`. A tool's unparsed
+# output is framed by the lines `raw`, which also lists the tool's arguments, and `end-raw`.
+# On a small board every fork costs milliseconds, also a pipeline's subshell. So each tool is called once for all items,
+# and its output is parsed on the operator's machine wherever possible.
 # shellcheck shell=sh disable=SC2154 # the request's variables are set above
 export LC_ALL=C
 set -f
@@ -14,25 +14,27 @@ say() { printf '%s' "$1"; shift; [ $# -eq 0 ] || printf '\t%s' "$@"; printf '\n'
 say begin 1
 read -r name </proc/sys/kernel/hostname; say hostname "$name"
 [ -r /etc/machine-id ] && read -r id </etc/machine-id && say machine "$id"
-# What programs are made for tells what loads them; where that is not one thing, tools are asked.
-loads='' bits=''
+# The dynamic loader identifies the userland's architecture. With several loaders or none, ask dpkg or getconf.
+userland='' bits=''
 for l in amd64=/lib64/ld-linux-x86-64.so.2 arm64=/lib/ld-linux-aarch64.so.1 armhf=/lib/ld-linux-armhf.so.3; do
-  [ ! -e "${l#*=}" ] || loads=$loads${l%%=*}
+  if [ -e "${l#*=}" ]; then userland=$userland${l%%=*}; fi
 done
-case $loads in
+case $userland in
   amd64|arm64|armhf) ;;
-  *) if command -v dpkg >/dev/null; then loads=$(dpkg --print-architecture)
-    else bits=$(getconf LONG_BIT 2>/dev/null); loads=''; fi ;;
+  *) if command -v dpkg >/dev/null; then userland=$(dpkg --print-architecture)
+    else bits=$(getconf LONG_BIT 2>/dev/null); userland=''; fi ;;
 esac
 arch=''
-[ ! -r /proc/sys/kernel/arch ] || read -r arch </proc/sys/kernel/arch
-say kernel "${arch:-$(uname -m)}" "$bits" "$loads"
+if [ -r /proc/sys/kernel/arch ]; then read -r arch </proc/sys/kernel/arch; fi
+say kernel "${arch:-$(uname -m)}" "$bits" "$userland"
 os='' release='' ubuntu=''
-[ ! -r /etc/os-release ] || while IFS='=' read -r k v; do
-  v=${v#[\"\']}; v=${v%[\"\']}
-  case $k in PRETTY_NAME) os=$v ;; VERSION_CODENAME) release=$v ;; UBUNTU_CODENAME) ubuntu=$v ;; esac
-done </etc/os-release
-# A system that is made from Ubuntu has a name of its own, and Ubuntu's packages.
+if [ -r /etc/os-release ]; then
+  while IFS='=' read -r k v; do
+    v=${v#[\"\']}; v=${v%[\"\']}
+    case $k in PRETTY_NAME) os=$v ;; VERSION_CODENAME) release=$v ;; UBUNTU_CODENAME) ubuntu=$v ;; esac
+  done </etc/os-release
+fi
+# An Ubuntu derivative has its own codename, but uses Ubuntu's packages.
 say release "${ubuntu:-$release}"
 say os "${os:-$(uname -sr)}"
 while IFS=' ' read -r k v _; do [ "$k" = MemTotal: ] && say memory "$v" && break; done </proc/meminfo
@@ -47,108 +49,116 @@ say cpus "$cpus"
 while IFS="	 " read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status
 uid=$v
 if [ "$uid" = 0 ]; then say user root; else say user "$(id -un)"; fi
-[ -d /run/systemd/system ] && [ -z "$pidfiles" ] && systemd=yes && say systemd yes
+if [ -d /run/systemd/system ] && [ -z "$pidfiles" ]; then
+  systemd=yes
+  say systemd yes
+fi
 
-# shellcheck disable=SC2086 # here and below: one word a line
+# shellcheck disable=SC2086 # here and below: lists are split at newlines
 if [ -n "$disks" ]; then
-  there=''
+  existing=''
   for d in $disks; do
     while [ ! -e "$d" ] && [ "$d" != / ]; do d=${d%/*}; [ -n "$d" ] || d=/; done
-    there=$there$d$nl
+    existing=$existing$d$nl
   done
   say raw disks $disks
-  df -Pk $there 2>/dev/null
+  df -Pk $existing 2>/dev/null
   say end-raw
 fi
 
 for d in $sizes; do
   kib=$(timeout 10 du -sk "$d/" 2>/dev/null | cut -f 1)
-  [ -z "$kib" ] || say size "$d" "$kib"
+  if [ -n "$kib" ]; then say size "$d" "$kib"; fi
 done
 
 # shellcheck disable=SC2086
-[ -z "$users" ] || { say raw users; getent passwd $users 2>/dev/null; say end-raw; }
+if [ -n "$users" ]; then say raw users; getent passwd $users 2>/dev/null; say end-raw; fi
 
-# Names that are all known cost one call. Where they are not, each is asked for by itself, all at the same time. sudo
-# asks for the host's own name each time: what it would wait for is not waited for here.
+# One call resolves all host names. If a name fails, each is resolved separately and concurrently. The host's own name
+# is included, because sudo resolves it on every call; unlike sudo, these lookups time out after 3 s.
 # shellcheck disable=SC2086
 if command -v getent >/dev/null; then
   say looks-up yes
   names=$name$nl$names
   say raw names $names
   timeout 3 getent ahostsv4 $names 2>/dev/null
-  known=$?
+  lookup_status=$?
   say end-raw
-  if [ "$known" != 0 ]; then
+  if [ "$lookup_status" != 0 ]; then
     for n in $names; do
       { a=$(timeout 3 getent ahostsv4 "$n" 2>/dev/null) && printf 'resolves\t%s\t%s\n' "$n" "${a%%[!0-9.]*}"; } &
     done
     wait
   fi
 fi
-# Whether a folder above a path may be a service's, as far as that shows without starting a process.
-needs_care() {
+# Succeeds if root must read a path through `enter`, because a service may control one of the path's ancestors. The test
+# is conservative, and starts no process.
+needs_guarded_read() {
   above=${1%/*}
   while [ "$uid" = 0 ] && [ -n "$above" ]; do
     # shellcheck disable=SC3067 # all our shells know -O
-    [ -O "$above" ] && [ ! -L "$above" ] || return 0
+    if [ ! -O "$above" ] || [ -L "$above" ]; then return 0; fi
     above=${above%/*}
   done
   return 1
 }
 
-# What the kernel tells of a process is as old as the process: that of `stat` tells the time.
-there=/proc/self/$nl texts='' folders='' careful=''
+# The mtime of /proc/self/ is the start of the process that reads it, so `stat` also reports the current time.
+existing=/proc/self/$nl texts='' folders='' guarded_files=''
 for p in $paths; do
   [ -L "$p" ] || [ -e "$p" ] || continue
-  there=$there$p$nl
-  [ ! -L "$p" ] || continue
-  [ ! -d "$p" ] || folders=$folders$p$nl
+  existing=$existing$p$nl
+  if [ -L "$p" ]; then continue; fi
+  if [ -d "$p" ]; then folders=$folders$p$nl; fi
   if [ -f "$p" ] && [ -s "$p" ] && [ -r "$p" ]; then
-    if needs_care "$p"; then careful=$careful$p$nl; else texts=$texts$p$nl; fi
+    if needs_guarded_read "$p"; then guarded_files=$guarded_files$p$nl; else texts=$texts$p$nl; fi
   fi
 done
 linked=''
 for p in $shared_files; do
   [ -f "$p" ] || continue
-  if [ -L "$p" ]; then linked=$linked$p$nl; else there=$there$p$nl; fi
-  [ -s "$p" ] && [ -r "$p" ] && texts=$texts$p$nl
+  if [ -L "$p" ]; then linked=$linked$p$nl; else existing=$existing$p$nl; fi
+  if [ -s "$p" ] && [ -r "$p" ]; then texts=$texts$p$nl; fi
 done
 # The records and ledgers of all clusters that are on this host.
 set +f
 for p in "${state%/*}"/*/record.json "${state%/*}"/*/ledger; do
-  [ -f "$p" ] && [ -r "$p" ] && there=$there$p$nl texts=$texts$p$nl
+  if [ -f "$p" ] && [ -r "$p" ]; then existing=$existing$p$nl texts=$texts$p$nl; fi
 done
 set -f
-# The kernel gives a number in one go only, and a shell would read it byte by byte.
-[ ! -r /proc/sys/vm/swappiness ] || texts=/proc/sys/vm/swappiness$nl/proc/swaps$nl$texts
-[ ! -r /proc/net/fib_trie ] || texts=/proc/net/fib_trie$nl$texts
+# awk reads swappiness: a numeric sysctl must be read with a single read(2), and the shell's `read` goes byte by byte.
+if [ -r /proc/sys/vm/swappiness ]; then texts=/proc/sys/vm/swappiness$nl/proc/swaps$nl$texts; fi
+if [ -r /proc/net/fib_trie ]; then texts=/proc/net/fib_trie$nl$texts; fi
 # shellcheck disable=SC2086
-QUOTING_STYLE=literal stat --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\n' $there 2>/dev/null
+QUOTING_STYLE=literal stat --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\n' $existing 2>/dev/null
 # shellcheck disable=SC2086
-[ -z "$linked" ] || stat -L --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\n' $linked 2>/dev/null
+if [ -n "$linked" ]; then stat -L --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\n' $linked 2>/dev/null; fi
 
 set +f
-is_empty() { # folder; a fresh disk has a folder of its own for what it finds again
+is_empty() { # directory; lost+found is ignored, because a new file system has it
   for f in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    [ "${f##*/}" = lost+found ] || { [ ! -e "$f" ] && [ ! -L "$f" ]; } || return 1
+    if [ "${f##*/}" = lost+found ]; then continue; fi
+    if [ -e "$f" ] || [ -L "$f" ]; then return 1; fi
   done
 }
-for d in $folders; do ! is_empty "$d" || say empty "$d"; done
+for d in $folders; do
+  if is_empty "$d"; then say empty "$d"; fi
+done
 for d in "$store"/*; do [ -d "$d" ] && say store "${d##*/}"; done
-# Which of them other clusters' units run from.
+# Collect the unit files and control scripts of other clusters. awk searches them for the packages that they use.
 others=''
 for f in "${state%/*}"/*/units/*/ctl; do
-  case $f in "$state"/*) ;; *) [ ! -r "$f" ] || others=$others$f$nl ;; esac
+  case $f in "$state"/*) ;; *) if [ -r "$f" ]; then others=$others$f$nl; fi ;; esac
 done
 if [ -n "$systemd" ]; then
   for f in /etc/systemd/system/*.service; do
-    own=${f##*/}
-    case $nl$units$nl in *"$nl${own%.service}$nl"*) ;; *) [ ! -f "$f" ] || others=$others$f$nl ;; esac
+    unit_file=${f##*/}
+    case $nl$units$nl in *"$nl${unit_file%.service}$nl"*) continue ;; esac
+    if [ -f "$f" ]; then others=$others$f$nl; fi
   done
 fi
 set -f
-# A file may be gone by now, with another cluster: awk itself would stop there, so it is told to read them one by one.
+# A file may have been removed with another cluster by now. awk's main loop would abort on it, so use getline.
 # shellcheck disable=SC2086
 [ -z "$texts$others" ] || store=$store/ awk 'BEGIN {
     for (i = 1; i < ARGC; i++) {
@@ -174,7 +184,7 @@ set -f
       if (match(line, /^[^\/"\047 ]+/)) print "used\t" substr(line, 1, RLENGTH)
     }
   }' $texts others $others 2>/dev/null
-for p in $careful; do
+for p in $guarded_files; do
   (enter "${p%/*}" && read_here "${p##*/}") 2>/dev/null |
     file=$p awk 'NR == 1 { print "text\t" ENVIRON["file"] } { print "|" $0 }'
 done
@@ -190,7 +200,8 @@ for p in $keys; do
       END { exit torn || !key || last != "-----END CERTIFICATE-----" }' || say damaged "$p"
 done
 
-proc() { # pid: seconds running (the kernel tells it in hundredths) and anonymous memory
+# Reports a process's uptime in seconds and its anonymous memory. The kernel's start time is in units of 10 ms.
+report_process() { # pid
   { IFS= read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 0
   IFS=' ' read -r up _ </proc/uptime
   IFS=' ' read -r _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ started _ <<END
@@ -201,18 +212,18 @@ END
   say process "$1" "$(( ${up%%.*} - started / 100 ))" "$anon"
 }
 
-idle=''
-unit() { # name state pid restarts enabled
+has_stopped_unit=''
+report_unit() { # name state pid restarts enabled
   running=''
-  [ "$3" != 0 ] || idle=yes
+  if [ "$3" = 0 ]; then has_stopped_unit=yes; fi
   { while IFS= read -r w; do running="$running$w "; done <"$state/units/$1/running"; } 2>/dev/null
   say unit "$@" "$running"
-  [ "$3" = 0 ] || proc "$3"
+  if [ "$3" != 0 ]; then report_process "$3"; fi
 }
 
-# Who listens: told where something is to be started, whose port may be taken.
-listeners() {
-  [ -n "$idle" ] || return 0
+# Reports the listening TCP ports, but only if a unit is not running: its port may be taken when it is to start.
+report_listeners() {
+  [ -n "$has_stopped_unit" ] || return 0
   if command -v ss >/dev/null 2>&1; then
     ss -Hltnp 2>/dev/null | while IFS=' ' read -r _ _ _ local _ who; do say listen "$local" "$who"; done
   else
@@ -226,17 +237,17 @@ if [ -z "$units" ]; then :
 elif [ -n "$systemd" ]; then
   names=''
   for u in $units; do names=$names$u.service$nl; done
-  told() {
+  flush_unit() {
     if [ -z "$u" ]; then return 0; fi
-    # systemd reports a cached state, also if the link that starts the unit at boot is lost.
+    # systemd caches UnitFileState, and still reports `enabled` after the symlink in multi-user.target.wants is lost.
     if [ "${enabled:-}" = enabled ] && [ -f "/etc/systemd/system/$u.service" ] &&
       [ ! -L "/etc/systemd/system/multi-user.target.wants/$u.service" ]; then
       enabled=disabled
     fi
-    unit "$u" "$active" "${pid:-0}" "${restarts:-0}" "${enabled:--}"
+    report_unit "$u" "$active" "${pid:-0}" "${restarts:-0}" "${enabled:--}"
     u=''
   }
-  # A block of lines a unit, an empty line between two.
+  # systemctl prints one block of properties per unit, with an empty line between blocks.
   # shellcheck disable=SC2086
   systemctl show -p Id,MainPID,ActiveState,UnitFileState,NRestarts $names 2>/dev/null | {
     u=''
@@ -247,19 +258,19 @@ elif [ -n "$systemd" ]; then
         ActiveState) active=$v ;;
         NRestarts) restarts=$v ;;
         UnitFileState) enabled=$v ;;
-        '') told ;;
+        '') flush_unit ;;
       esac
     done
-    told
-    listeners
+    flush_unit
+    report_listeners
   }
 else
   for u in $units; do
-    [ -x "$state/units/$u/ctl" ] || { idle=yes; continue; }
+    [ -x "$state/units/$u/ctl" ] || { has_stopped_unit=yes; continue; }
     pid=$("$state/units/$u/ctl" pid 2>/dev/null)
-    if [ -n "$pid" ]; then unit "$u" active "$pid" 0 enabled; else unit "$u" inactive 0 0 enabled; fi
+    if [ -n "$pid" ]; then report_unit "$u" active "$pid" 0 enabled; else report_unit "$u" inactive 0 0 enabled; fi
   done
-  listeners
+  report_listeners
 fi
 
 say record-path "$state/record.json"

@@ -1,12 +1,12 @@
-# How root works below a folder that belongs to a service. The service may put a link there at any moment, so testing
-# a path first is not enough: root enters the folder name by name, and then uses only names in it.
+# Lets root work safely below a directory that a service owns. The service can plant a symlink there at any moment, so
+# testing a path first would be a race (TOCTOU). Root enters the path one component at a time, then uses relative names.
 # shellcheck shell=sh
 
-# Services are system users, whose numbers are below 1000 (UID_MIN in login.defs). People's links are followed.
+# Services run as system users, whose UIDs are below 1000 (UID_MIN in login.defs). Regular users' symlinks are followed.
 belongs_to_service() { case $(stat -c %u "$1") in [1-9] | [1-9]? | [1-9]??) ;; *) false ;; esac; }
 
-# enter folder [create]: changes into a folder, so call it in a subshell. It sets `guarded` below a service's folder,
-# and returns 3 at a link there.
+# enter directory [create]: changes the working directory, so call it in a subshell. Sets `guarded` once the path passes
+# a directory or symlink that a service owns. From there on, a symlink is refused with the status 3.
 enter() {
   guarded='' rest=$1/
   case $1 in /* | '') cd / ;; *) cd -P . ;; esac || return 1
@@ -14,17 +14,19 @@ enter() {
     part=${rest%%/*} rest=${rest#*/}
     [ -n "$part" ] || continue
     expected=${PWD%/}/$part
-    [ -z "${2-}" ] || [ -L "./$part" ] || [ -d "./$part" ] || mkdir -p "./$part" || return 1
-    [ ! -L "./$part" ] || ! belongs_to_service "./$part" || guarded=yes
+    if [ -n "${2-}" ] && [ ! -L "./$part" ] && [ ! -d "./$part" ]; then
+      mkdir -p "./$part" || return 1
+    fi
+    if [ -L "./$part" ] && belongs_to_service "./$part"; then guarded=yes; fi
     cd -P "./$part" || return 1
     if [ -n "$guarded" ] && [ "$PWD" != "$expected" ]; then
       echo "$expected is a link that a service may have made, so sdtd does not follow it: remove the link" >&2
       return 3
     fi
     # shellcheck disable=SC3067 # all our shells know -O
-    [ -n "$guarded" ] || [ -O . ] || ! belongs_to_service . || guarded=yes
+    if [ -z "$guarded" ] && [ ! -O . ] && belongs_to_service .; then guarded=yes; fi
   done
 }
 
-# Prints a file of the current folder. It follows no link, and waits for no pipe.
+# Prints a file in the current directory, without following a symlink or blocking on a FIFO.
 read_here() { env dd if="./$1" iflag=nofollow,nonblock bs=64k count=256 2>/dev/null; }

@@ -7,42 +7,42 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::{RoleName, ServiceName};
 
-/// The places of a service on one host, and the order in which it stops.
+/// The paths and the user of a service on one host, and the order in which it stops.
 ///
-/// The places need not exist: only the host's ledger says what sdtd created.
+/// The paths need not exist: only the host's ledger says what sdtd created.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServiceFootprint {
     /// Whether the service was removed, so that only its data are left.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
-    /// The services that it needs directly.
+    /// The service's direct dependencies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<ServiceName>,
-    /// Its roles in starting order; none for a package.
+    /// The service's roles in starting order; none for a package.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<RoleFootprint>,
-    /// Its system user; `None` on a local host.
+    /// The service's system user; `None` on a local host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Its folders, the link to its package, and its files outside these folders.
+    /// The service's directories, the symlink to its package, and its files elsewhere.
     pub paths: BTreeSet<String>,
-    /// The folders with its data on this host.
+    /// The service's data directories on this host.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub data: BTreeSet<String>,
-    /// What it stores in other services.
+    /// The paths at which the service stores state in other services.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub external: Vec<ExternalPath>,
 }
 
-/// What the removal of a role's instances must know of it.
+/// The properties of a role that are needed to remove its instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleFootprint {
     /// The role's name.
     pub name: RoleName,
     /// The seconds that an instance may take to stop.
     pub stop_within: u64,
-    /// Whether its instances have data folders.
+    /// Whether the role's instances have data directories.
     pub has_data: bool,
 }
 
@@ -53,6 +53,6 @@ pub struct ExternalPath {
     pub store: ServiceName,
     /// The path, as that service names it.
     pub path: String,
-    /// Whether it stays until the user asks for the deletion of the data.
+    /// Whether the path is kept until the user asks for the deletion of the data.
     pub is_data: bool,
 }

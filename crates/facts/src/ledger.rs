@@ -1,10 +1,10 @@
 //! The ledger of a host: everything that sdtd made there for one cluster.
 //!
-//! A host keeps it beside its record, as text to which steps only append: `+ KIND "NAME"` right
-//! before a thing is made, `- KIND "NAME"` once it is removed. So a run that is cut off leaves
-//! nothing behind that no ledger names.
+//! The ledger is an append-only text file beside the host's record. Steps write `+ KIND "NAME"`
+//! before they create something, and `- KIND "NAME"` after they remove it. So an interrupted run
+//! leaves nothing behind that the ledger does not list.
 //!
-//! What no ledger names is not sdtd's: it is never overwritten, taken over or deleted.
+//! Anything that no ledger lists is foreign: sdtd never overwrites, adopts or deletes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -23,9 +23,9 @@ pub enum PathClaim {
     Tree,
     /// An empty folder that existed before: it is emptied, and gets its mode and owner back.
     Borrowed {
-        /// Its permissions before, in octal.
+        /// The directory's original mode, in octal.
         mode: String,
-        /// Its owner before.
+        /// The directory's original owner.
         owner: String,
     },
 }
@@ -37,13 +37,13 @@ pub struct Ledger {
     pub paths: BTreeMap<String, PathClaim>,
     /// System users.
     pub users: BTreeSet<String>,
-    /// Files of others that contain a marked block of the cluster.
+    /// Foreign files that contain a marked block of the cluster.
     pub blocks: BTreeSet<String>,
 }
 
 impl Ledger {
-    /// Parses the ledger file of a host. Ignores entries that a crash or a full disk cut off.
-    /// A complete entry behind one of these counts, even on the same line.
+    /// Parses the ledger file of a host. Ignores entries that a crash or a full disk truncated.
+    /// A complete entry after a truncated one is applied, even on the same line.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         let mut ledger = Self::default();
@@ -159,13 +159,13 @@ impl PathClaim {
 /// Another cluster that sdtd deployed to the same host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NeighborCluster {
-    /// The prefix of its folder, link and unit names, if it has one.
+    /// The prefix of that cluster's folder, link and unit names, if it has one.
     pub prefix: Option<String>,
-    /// What sdtd created for it on the host.
+    /// Everything that sdtd created on the host for that cluster.
     pub ledger: Ledger,
-    /// Its units, without a suffix.
+    /// That cluster's unit names, without a suffix.
     pub units: BTreeSet<String>,
-    /// The ports of its instances.
+    /// The ports of that cluster's instances.
     pub ports: BTreeSet<u16>,
 }
 
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ledger_reads_back_as_written() {
+    fn ledger_round_trips() {
         let text = "+ folder \"/etc/a b\"\n+ file \"/etc/a b/it's\"\n+ borrowed 0755 root \"/srv/x\"\n\
             + tree \"/var/lib/a\"\n+ user \"a\"\n+ block \"/etc/profile\"\n";
         let ledger = Ledger::parse(text);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_removed_takes_along_what_was_in_it() {
+    fn removing_a_directory_disclaims_its_descendants() {
         let text =
             "+ folder \"/etc/a\"\n+ file \"/etc/a/x\"\n+ file \"/etc/ab\"\n- path \"/etc/a\"\n";
         let ledger = Ledger::parse(text);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_behind_a_torn_one_counts() {
+    fn entry_after_a_torn_entry_is_applied() {
         for torn in [
             "+ tree \"/var/li",
             "+ tr",
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_services_write_belongs_to_their_folder() {
+    fn tree_claim_covers_descendants_but_folder_claim_does_not() {
         let ledger = Ledger::parse("+ tree \"/var/lib/a\"\n+ folder \"/etc/a\"\n");
         assert!(ledger.owns_path("/var/lib/a/b/c") && !ledger.owns_path("/var/lib/ab"));
         assert!(ledger.owns_path("/etc/a") && !ledger.owns_path("/etc/a/theirs"));

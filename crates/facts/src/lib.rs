@@ -1,8 +1,8 @@
-//! The present state of hosts: the script that asks for it, and the parser of its output.
+//! The present state of hosts: the script that collects it, and the parser of its output.
 //!
-//! A [`FactsRequest`] names what to look at, and becomes one shell script (`facts.sh`). Whoever has
-//! a connection runs it, and [`parse_facts`] turns its output into [`HostFacts`]. This crate does
-//! no I/O, and takes no answer on trust: one without its first and last line is refused.
+//! A [`FactsRequest`] lists what to inspect, and becomes one shell script (`facts.sh`). The caller
+//! runs the script, and [`parse_facts`] turns its output into [`HostFacts`]. This crate does no
+//! I/O, and does not trust the output: without the begin and end lines, it is rejected.
 //!
 //! Besides the state of the system, the facts have what sdtd keeps on each host:
 //!

@@ -21,33 +21,33 @@ pub type Facts = BTreeMap<HostName, HostFacts>;
 pub struct HostFacts {
     /// The host name that the system has for itself.
     pub hostname: String,
-    /// Its systemd machine ID; empty if it has none.
+    /// The host's systemd machine ID; empty if it has none.
     pub machine_id: String,
-    /// The architecture of its programs (not of its kernel).
+    /// The architecture of the host's userland, which may differ from the kernel's.
     pub arch: CpuArchitecture,
-    /// Its system, for people, such as `Debian GNU/Linux 13 (trixie)`.
+    /// The display name of the operating system, such as `Debian GNU/Linux 13 (trixie)`.
     pub os: String,
-    /// The code name of its packages' release, such as `trixie`; empty if it has none.
+    /// The codename of the distribution's release, such as `trixie`; empty if it has none.
     #[serde(default)]
     pub release: String,
-    /// Its memory in MiB.
+    /// The host's total memory in MiB.
     pub memory_mb: u64,
-    /// Its number of processors.
+    /// The number of online CPUs.
     pub cpus: u32,
-    /// Its clock, in seconds since 1970.
+    /// The host's clock, in seconds since 1970.
     pub time: i64,
     /// The user that the script ran as.
     pub user: String,
-    /// Whether systemd runs its services.
+    /// Whether systemd runs the host's services.
     pub systemd: bool,
     /// The space of the file system under each requested path.
     pub disks: BTreeMap<String, DiskSpace>,
-    /// The bytes that each measured folder takes on its disk.
+    /// The disk usage of each measured directory, in bytes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sizes: BTreeMap<String, u64>,
     /// The requested users that exist.
     pub users: BTreeSet<String>,
-    /// The users among them that have the home and the shell of those that sdtd creates.
+    /// The existing users whose home and shell match those of sdtd's service accounts.
     #[serde(default)]
     pub service_accounts: BTreeSet<String>,
     /// The requested files that exist.
@@ -77,13 +77,13 @@ pub struct HostFacts {
     pub units: BTreeMap<String, UnitFact>,
     /// The TCP ports on which programs listen.
     pub listening: Vec<ListeningPort>,
-    /// Its own IPv4 addresses; empty if they are unknown.
+    /// The host's own IPv4 addresses; empty if they are unknown.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub addresses: BTreeSet<Ipv4Addr>,
-    /// The IPv4 addresses that the host finds for requested host names, and for its own.
+    /// The IPv4 addresses to which the host resolves the requested host names and its own name.
     pub resolves: BTreeMap<String, String>,
-    /// Whether the host could look up names. If so, it does not know one that is missing in
-    /// [`Self::resolves`].
+    /// Whether the host has `getent`. If so, a requested name that is missing in
+    /// [`Self::resolves`] does not resolve there.
     #[serde(default)]
     pub looks_up: bool,
     /// `vm.swappiness`; `None` if it can't be read, or has no effect because the host has no swap.
@@ -180,16 +180,16 @@ pub struct DiskSpace {
 /// The text, permissions and owner of a file on a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileFact {
-    /// Its text.
+    /// The file's content.
     pub text: String,
-    /// Its permissions, in octal, four digits.
+    /// The permissions, as four octal digits.
     pub mode: String,
-    /// Its owner.
+    /// The owner's user name.
     pub owner: String,
 }
 
-/// Whether the text of a file has NULs, or bytes that were not UTF-8. Its checksum can't be computed
-/// from the text then.
+/// Whether the text of a file has NULs, or bytes that were not UTF-8. The file's checksum can't
+/// be computed from such a text.
 #[must_use]
 pub fn is_garbled(text: &str) -> bool {
     text.contains(['\0', char::REPLACEMENT_CHARACTER])
@@ -198,30 +198,30 @@ pub fn is_garbled(text: &str) -> bool {
 /// The permissions and owner of a folder on a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirFact {
-    /// Its permissions, in octal, four digits.
+    /// The permissions, as four octal digits.
     pub mode: String,
-    /// Its owner.
+    /// The owner's user name.
     pub owner: String,
 }
 
 /// The state of a systemd unit, or of an instance that a control script runs on a local host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnitFact {
-    /// Whether its process runs or is being started.
+    /// Whether the unit's process runs or is being started.
     pub active: bool,
-    /// Its state in systemd's terms, such as `active` or `activating`.
+    /// The unit's `ActiveState`, such as `active` or `activating`.
     pub state: String,
-    /// Whether it is started at boot.
+    /// Whether the unit starts at boot.
     pub enabled: bool,
-    /// The ID of its main process.
+    /// The PID of the unit's main process.
     pub pid: Option<u32>,
-    /// The seconds for which its process has been running.
+    /// The uptime of the main process, in seconds.
     pub uptime_s: Option<u64>,
-    /// How often systemd has restarted it automatically.
+    /// How often systemd has restarted the unit automatically (`NRestarts`).
     pub restarts: u32,
-    /// The anonymous memory of its process in MiB (`RssAnon`).
+    /// The anonymous memory of the main process in MiB (`RssAnon`).
     pub memory_mb: Option<u64>,
-    /// The fingerprint of the configuration with which it was started.
+    /// The fingerprint of the configuration with which the unit was started.
     pub running: Option<String>,
 }
 
@@ -230,24 +230,24 @@ impl UnitFact {
     /// minute ago. Stopping it loses nothing.
     #[must_use]
     pub fn is_crash_looping(&self) -> bool {
-        let young = self.uptime_s.is_none_or(|s| s < YOUNG);
+        let young = self.uptime_s.is_none_or(|s| s < MIN_STABLE_UPTIME_S);
         self.state == "activating" || (self.restarts > 0 && young)
     }
 }
 
 /// Seconds for which an instance must run after an automatic restart to count as stable.
-const YOUNG: u64 = 60;
+const MIN_STABLE_UPTIME_S: u64 = 60;
 
 /// A TCP port on which a program listens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ListeningPort {
-    /// The address to which it is bound.
+    /// The address to which the socket is bound.
     pub address: String,
     /// The port.
     pub port: u16,
-    /// The ID of the process, if the login may see it.
+    /// The ID of the process, if the login user may see it.
     pub pid: Option<u32>,
-    /// The name of the process, if the login may see it.
+    /// The name of the process, if the login user may see it.
     pub process: Option<String>,
 }
 
@@ -308,22 +308,22 @@ pub struct HostRecord {
     /// drops it. Missing in records of earlier versions.
     #[serde(default, skip_serializing_if = "has_no_hosts")]
     pub hosts: Arc<BTreeMap<HostName, HostAccess>>,
-    /// Whether a run has begun to give the cluster new addresses, and has not ended. The data of
-    /// its services may then have either.
+    /// Whether a run has begun to give the cluster new addresses, and has not finished. The
+    /// services' data may then contain old or new addresses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_relocating: bool,
     /// Replaced hosts with their replacements, until the old host is known to be clean.
-    /// If it comes back, it must not run what its replacement runs.
+    /// If the old host comes back, it must not run the instances of its replacement.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced: BTreeMap<HostName, HostName>,
     /// The new names of renamed hosts, by old name. Hosts that were unreachable at that time still
     /// use the old ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<HostName, HostName>,
-    /// The topics of the inventory, so that a plan can say when one of them has left it.
+    /// The topics of the inventory, so that a plan can report a topic that was removed from it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub topics: BTreeSet<String>,
-    /// The keys that the inventory sets for these topics, so that one which leaves it is reset.
+    /// The config keys that the inventory sets for each topic, so that a removed key is reset.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topic_keys: TopicKeys,
     /// What each service occupies on this host. Missing in records of earlier versions.
@@ -366,7 +366,8 @@ impl HostRecord {
     #[must_use]
     pub fn has_deployed(&self, service: &str) -> bool {
         let footprint = self.services.get(service);
-        self.versions.contains_key(service) && footprint.is_none_or(|one| !one.is_removed)
+        self.versions.contains_key(service)
+            && footprint.is_none_or(|footprint| !footprint.is_removed)
     }
 }
 
@@ -392,7 +393,7 @@ pub struct HostAccess {
     /// The root folder of a local host; `None` for a host behind SSH.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root: Option<String>,
-    /// Its rack.
+    /// The host's rack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
     /// The usable memory in MiB, if the inventory sets it.

@@ -1,10 +1,10 @@
 //! Parses the output of the facts script.
 //!
-//! 1. The answer lies between the lines `begin` and `end`. What a login shell prints before is
-//!    skipped, and an answer without either line is refused.
+//! 1. The facts lie between the lines `begin` and `end`. A login banner before them is skipped, and
+//!    output that lacks either line is rejected.
 //! 2. A fact is a line of fields with tabs between them. Unknown lines are ignored.
-//! 3. The text of a file follows its line, with `|` before each of its own, so that no file can
-//!    pass for a fact.
+//! 3. A file's content follows its `text` line. Each content line is prefixed with `|`, so that no
+//!    file can inject a fact.
 //! 4. The output of a tool lies unchanged between `raw` and `end-raw`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ use crate::model::{
 /// Why a host's facts can't be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FactsError {
-    /// The answer is incomplete, or is no answer of the facts script.
+    /// The output is truncated, or does not come from the facts script.
     #[error(
         "its answer is incomplete ({0}): the login shell prints something itself, or the \
          connection was lost"
@@ -46,10 +46,10 @@ pub enum FactsError {
 /// Parses the output of [`super::FactsRequest::to_script`].
 ///
 /// # Errors
-/// A [`FactsError`] if the answer is torn, the architecture is not supported, or the record has a
-/// newer format.
-pub fn parse_facts(answer: &str) -> Result<HostFacts, FactsError> {
-    let mut lines = answer
+/// A [`FactsError`] if the output is truncated, the architecture is not supported, or the record
+/// has a newer format.
+pub fn parse_facts(output: &str) -> Result<HostFacts, FactsError> {
+    let mut lines = output
         .split('\n')
         .skip_while(|line| *line != "begin\t1")
         .peekable();
@@ -101,28 +101,28 @@ struct UnitFields<'a> {
     pid: &'a str,
     restarts: &'a str,
     enabled: &'a str,
-    /// The fingerprint of the configuration with which it was started.
+    /// The fingerprint of the configuration with which the unit was started.
     running: &'a str,
 }
 
-/// What `/proc` says of the main process of a unit.
+/// The uptime and memory of a unit's main process, from `/proc`.
 struct ProcessUsage {
     uptime_s: u64,
     memory_mb: u64,
 }
 
-/// What tells the architecture. Any of these may be empty.
+/// The values from which the architecture is derived. Any of these may be empty.
 #[derive(Default)]
 struct ArchitectureFields {
     /// The kernel's name for the machine, such as `aarch64`.
     machine: String,
-    /// `32` or `64`, for the programs.
+    /// The word size of the userland: `32` or `64`.
     bits: String,
     /// Debian's name, such as `arm64`.
     debian: String,
 }
 
-/// Collects the facts of a host while the lines of its answer are parsed.
+/// Collects the facts of a host while the script's output is parsed.
 #[derive(Default)]
 struct FactsReader {
     /// The facts that are a single value, by name.
@@ -133,7 +133,7 @@ struct FactsReader {
     service_accounts: BTreeSet<String>,
     damaged_files: BTreeSet<String>,
     files: BTreeMap<String, FileFact>,
-    /// In bytes. They tell whether a file's last line ends with a newline.
+    /// File sizes in bytes. They show whether a file's last line ends with a newline.
     file_sizes: BTreeMap<String, usize>,
     dirs: BTreeMap<String, DirFact>,
     empty: BTreeSet<String>,
@@ -224,11 +224,11 @@ impl FactsReader {
         }
     }
 
-    /// Reads what `df` or `getent` said about the paths or names in `asked`.
+    /// Parses the output of `df` or `getent` for the paths or names in `asked`.
     fn read_tool_output(&mut self, kind: &str, asked: &[&str], said: &[&str]) {
         match kind {
-            // Below its title, `df` has a line for each path. If one is missing, it is unknown
-            // which.
+            // After its header, `df` prints one line per path. If a line is missing, the lines
+            // can't be matched to the paths.
             "disks" if said.len() == asked.len() + 1 => {
                 for (path, line) in asked.iter().zip(&said[1..]) {
                     if let Some(disk) = parse_df_line(line) {
@@ -249,8 +249,8 @@ impl FactsReader {
                     }
                 }
             }
-            // If a name is missing, it is unknown which. The script then reports each name
-            // separately.
+            // If a name did not resolve, the addresses can't be matched to the names. The script
+            // then reports each name separately.
             "names" => {
                 let found: Vec<String> = said
                     .iter()
@@ -274,11 +274,11 @@ impl FactsReader {
         let owner = stat.owner.to_owned();
         let mode = format!("{:04o}", bits & 0o7777);
 
-        // The kinds of files of inode(7): a folder, a regular file, a link.
+        // The file types of inode(7): S_IFDIR, S_IFREG and S_IFLNK.
         match bits & 0o170_000 {
             0o040_000 => _ = self.dirs.insert(path, DirFact { mode, owner }),
             0o100_000 => {
-                // Its text comes in a later line.
+                // The file's content follows in a later `text` line.
                 let text = String::new();
                 let size = stat.size.parse().unwrap_or(0);
                 self.file_sizes.insert(path.clone(), size);
@@ -393,7 +393,7 @@ impl FactsReader {
             debian,
         } = &self.kernel;
 
-        // Debian's Java does not run there, and Raspberry Pi OS calls it armhf all the same.
+        // Debian's Java does not run on ARMv6, although Raspberry Pi OS reports it as armhf.
         if machine.starts_with("armv6") {
             return Err(FactsError::Arch(machine.clone()));
         }
@@ -417,7 +417,7 @@ fn parse_link_target(path: &str, shown: &str) -> Option<String> {
     if from == path {
         return Some(to.to_owned());
     }
-    // The Rust coreutils take double quotes.
+    // The Rust coreutils print double quotes.
     let plain = to.strip_prefix(['\'', '"'])?.strip_suffix(['\'', '"'])?;
     Some(plain.to_owned())
 }
@@ -470,7 +470,7 @@ pub fn read_state_files(facts: &mut HostFacts, state: &str) -> Result<(), FactsE
 /// Removes all ledgers and other clusters' records from `files`. Returns this cluster's ledger, and
 /// the other clusters by name.
 ///
-/// `state` is the folder of this cluster's state. Those of the others are beside it.
+/// `state` is the folder of this cluster's state. Other clusters' state folders are its siblings.
 fn split_off_ledgers(
     files: &mut BTreeMap<String, FileFact>,
     state: &str,
@@ -584,7 +584,7 @@ fn parse_ss_listener(local: &str, who: &str) -> Option<ListeningPort> {
     })
 }
 
-/// Parses an address of `/proc/net/tcp`, such as `0100007F:0016`. One of IPv6 becomes `*`.
+/// Parses an address of `/proc/net/tcp`, such as `0100007F:0016`. An IPv6 address becomes `*`.
 fn parse_proc_listener(local: &str) -> Option<ListeningPort> {
     let (address, port) = local.split_once(':')?;
     let address = match u32::from_str_radix(address, 16) {
@@ -614,7 +614,7 @@ mod tests {
     }
 
     #[test]
-    fn the_architecture_is_that_of_the_programs() {
+    fn architecture_follows_the_userland_and_not_the_kernel() {
         for (machine, bits, debian, wanted) in [
             ("x86_64", "64", "amd64", Some(CpuArchitecture::X86_64)),
             ("aarch64", "64", "arm64", Some(CpuArchitecture::Aarch64)),

@@ -1,4 +1,4 @@
-//! Requests for the facts of a host, and the shell script that answers them.
+//! Requests for the facts of a host, and the shell script that collects them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -17,9 +17,9 @@ pub struct FactsRequest {
     pub state: String,
     /// The host's package store.
     pub store: String,
-    /// Files, links and folders to look at.
+    /// Files, links and folders to inspect.
     pub paths: BTreeSet<String>,
-    /// Files of others that contain marked blocks of sdtd. They are read through links, too.
+    /// Foreign files that contain marked blocks of sdtd. Symlinks to them are followed.
     #[serde(default)]
     pub shared_files: BTreeSet<String>,
     /// Paths whose file systems' space is measured.
@@ -29,21 +29,21 @@ pub struct FactsRequest {
     pub sizes: BTreeSet<String>,
     /// Users to look for.
     pub users: BTreeSet<String>,
-    /// Units to look at, without a suffix.
+    /// Units to inspect, without a suffix.
     pub units: BTreeSet<String>,
     /// Marker files to look for, such as those of completed initialization steps.
     pub markers: BTreeSet<String>,
     /// Files with a key and a certificate in PEM. They are checked on the host, and never read back.
     #[serde(default)]
     pub keys: BTreeSet<String>,
-    /// Host names to look up; the host's own is always looked up.
+    /// Host names to resolve; the host's own name is always resolved.
     pub names: BTreeSet<String>,
     /// Whether control scripts with pid files run the units, even if systemd is available.
     pub pidfiles: bool,
 }
 
 impl FactsRequest {
-    /// Adds what another request asks for. Its `state`, `store` and `pidfiles` are ignored.
+    /// Adds the items of another request, whose `state`, `store` and `pidfiles` are ignored.
     pub fn merge(&mut self, other: Self) {
         self.paths.extend(other.paths);
         self.shared_files.extend(other.shared_files);

@@ -37,7 +37,7 @@ impl ConnectedHosts {
         self.0.iter().map(|(name, host)| (name, host.as_ref()))
     }
 
-    /// Returns these hosts and some more.
+    /// Returns a copy that also has the hosts of `more`.
     #[must_use]
     pub fn extended_by(&self, more: impl IntoIterator<Item = (HostName, RemoteHost)>) -> Self {
         let mut hosts = BTreeMap::clone(&self.0);
@@ -45,7 +45,7 @@ impl ConnectedHosts {
         Self(Arc::new(hosts))
     }
 
-    /// Closes the connections. One that a clone still uses ends when that is dropped.
+    /// Closes the connections. A connection that a clone shares ends when the clone is dropped.
     pub async fn close(self) {
         let hosts = Arc::unwrap_or_clone(self.0).into_values();
         let mut tasks = JoinSet::new();

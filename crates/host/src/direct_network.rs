@@ -13,7 +13,7 @@ use sdtd_model::dialer::{BoxedStream, Dialer};
 use super::local_machine::LocalMachine;
 use super::port_tunnel::has_host_answered;
 
-/// Connects to hosts by plain TCP. It remembers the address of a name for as long as it answers.
+/// Connects to hosts by plain TCP. A resolved address is cached for as long as the host responds.
 #[derive(Default)]
 pub struct DirectNetwork {
     addresses: Mutex<BTreeMap<String, IpAddr>>,
@@ -30,7 +30,7 @@ impl DirectNetwork {
 #[async_trait::async_trait]
 impl Dialer for DirectNetwork {
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
-        // Removed first, since the caller drops an attempt that takes too long.
+        // Evict the address first: on a timeout the caller drops this future, which can't evict it.
         let known = self.lock_addresses().remove(host);
         let address = match known.or(host.parse().ok()) {
             Some(address) => Some(address),
@@ -50,8 +50,8 @@ impl Dialer for DirectNetwork {
 
 /// Returns the IPv4 address of a name as the system resolves it.
 ///
-/// A static program can't load the modules of nsswitch.conf(5) itself, such as that for `.local`
-/// names.
+/// A statically linked program can't load the NSS modules of nsswitch.conf(5) itself, such as the
+/// mDNS module for `.local` names.
 async fn look_up_with_getent(name: &str) -> Option<IpAddr> {
     let output = Command::new("getent")
         .args(["ahostsv4", name])
@@ -73,12 +73,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_address_is_kept_as_long_as_its_host_answers() {
+    async fn address_is_cached_while_its_host_responds() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (network, address) = (DirectNetwork::default(), listener.local_addr().unwrap());
         assert!(network.dial("localhost", address.port()).await.is_ok());
         drop(listener);
-        // A process that another test is just starting has the listener for a moment, too.
+        // A child that another test has just forked holds the listening socket until its exec.
         let refusal = async { while network.dial("localhost", address.port()).await.is_ok() {} };
         let within = std::time::Duration::from_secs(20);
         assert!(tokio::time::timeout(within, refusal).await.is_ok());

@@ -13,29 +13,29 @@ pub enum HostError {
     /// No connection could be made.
     #[error("unreachable: {0}")]
     Unreachable(String),
-    /// It had not answered after this time, although other hosts had.
+    /// The host had not responded after this time, although other hosts had.
     #[error("it does not answer within {} s", .0.as_secs())]
     Silent(Duration),
-    /// Its key is not known.
+    /// The SSH host key is not in `known_hosts`.
     #[error("the SSH key of {destination} is unknown")]
     HostKeyUnknown {
-        /// Where the connection went.
+        /// The SSH destination.
         destination: String,
     },
-    /// Its key is not the one that is known.
+    /// The SSH host key differs from the one in `known_hosts`.
     #[error(
         "the SSH key of {destination} has CHANGED: the host was reinstalled, or another machine answers"
     )]
     HostKeyChanged {
-        /// Where the connection went.
+        /// The SSH destination.
         destination: String,
     },
-    /// It refused the login.
+    /// SSH authentication failed.
     #[error("{destination} refused the login: {said}")]
     Login {
-        /// Where the connection went.
+        /// The SSH destination.
         destination: String,
-        /// What ssh said.
+        /// The error message of ssh.
         said: String,
     },
     /// The host refused to run commands as root.
@@ -53,25 +53,25 @@ pub enum HostError {
         /// The login user.
         user: String,
     },
-    /// The connection was lost, or a command ended without an answer.
+    /// The connection was lost, or a command ended without a response.
     #[error("the connection was lost: {0}")]
     Lost(String),
     /// The host can't store an uploaded package.
     #[error("the host can't store the data: {0}")]
     StorageFailed(String),
-    /// The host did not answer in time.
+    /// The request timed out.
     #[error("no answer within {} s", .0.as_secs())]
     TimedOut(Duration),
-    /// Its facts can't be used.
+    /// The host's facts can't be used.
     #[error(transparent)]
     Facts(#[from] FactsError),
 }
 
 impl HostError {
-    /// Whether the host does not answer, so that work on other hosts can go on.
+    /// Whether the host is unreachable or unresponsive, so that work on other hosts can continue.
     ///
-    /// All other errors (an unknown key, a refused login or sudo) are a matter of settings, and end
-    /// a run before it begins.
+    /// All other errors (an unknown host key, failed authentication or sudo) are configuration
+    /// errors, and end a run before it changes anything.
     #[must_use]
     pub fn is_out_of_reach(&self) -> bool {
         matches!(
@@ -81,7 +81,7 @@ impl HostError {
     }
 
     /// Returns a word or two for the state of the host in a table. Only a host that does not
-    /// answer is `unreachable`.
+    /// respond is `unreachable`.
     #[must_use]
     pub fn state_name(&self) -> &'static str {
         match self {
@@ -164,7 +164,7 @@ pub(super) fn connection_lost(error: impl std::fmt::Display) -> HostError {
     HostError::Lost(error.to_string())
 }
 
-/// Returns what to do about a known error message of a host's tools, such as that of a full disk.
+/// Returns the remedy for a known error message of a host's tools, such as a full disk's.
 #[must_use]
 pub fn remedy_for_message(message: &str) -> Option<String> {
     let (_, remedy) = REMEDIES.iter().find(|(part, _)| message.contains(part))?;
@@ -173,7 +173,7 @@ pub fn remedy_for_message(message: &str) -> Option<String> {
     ))
 }
 
-/// Error messages of hosts' tools that a second run alone does not cure, each with what does.
+/// Error messages of hosts' tools that a retry alone does not fix, each with its remedy.
 const REMEDIES: [(&str, &str); 9] = [
     (
         DISK_FULL,
@@ -223,7 +223,7 @@ pub fn host_problem(host: &impl std::fmt::Display, error: &HostError) -> Problem
 }
 
 /// Converts the errors of several hosts into problems for the user. Hosts that lack the same
-/// user's password share one, since usually all of them do.
+/// user's password share one problem, since usually all of them do.
 #[must_use]
 pub fn host_problems(failed: &[(HostName, HostError)]) -> Vec<Problem> {
     let mut groups: Vec<(String, &HostError)> = Vec::new();

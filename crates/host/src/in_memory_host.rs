@@ -1,4 +1,4 @@
-//! The place where tests put a host of their own making. The implementation is in `sdtd-testkit`.
+//! The interface for fake hosts in tests. The implementation is in `sdtd-testkit`.
 
 use std::io;
 
@@ -12,10 +12,10 @@ use crate::package_upload::PackageUpload;
 use crate::step_result::{HookResult, StepResult};
 use crate::step_script::HostStatePaths;
 
-/// A host without a shell, which answers at once.
+/// A fake host without a shell, which responds synchronously.
 ///
 /// Each method stands in for the one of [`RemoteHost`](crate::RemoteHost) with the same name, and
-/// fails as that does.
+/// fails with the same errors.
 pub trait InMemoryHost: Send + Sync {
     /// Returns the facts that the request asks for.
     fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError>;
@@ -43,7 +43,7 @@ pub trait InMemoryHost: Send + Sync {
     /// Returns the exit code and the output of an instance's hook.
     fn run_hook(&self, member: &InstanceView, hook: &str) -> HookResult;
 
-    /// Whether the host never answers a request for the lock.
+    /// Whether the host never responds to a lock request.
     fn hangs(&self) -> bool;
 
     /// Takes, renews, releases or breaks the cluster's lock.

@@ -9,15 +9,15 @@ use super::host_error::{HostError, connection_lost};
 use super::running_command::{BoxedExit, BoxedReader, BoxedWriter, RunningCommand};
 
 /// How long [`InteractiveScript::close`] waits for the script's end.
-const ENDS_WITHIN: Duration = Duration::from_secs(10);
-/// The most bytes that are read as one line.
-const LINE_LIMIT: u64 = 64 << 10;
-/// The line that ends the script's text. What follows is the script's input.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of bytes that are read as one line.
+const MAX_LINE_BYTES: u64 = 64 << 10;
+/// The line that ends the script's text. The bytes after it are the script's stdin.
 pub(super) const GO: &str = "@sdtd-go";
 
 /// The command that reads a script up to [`GO`] and runs it, with the rest as its input.
 ///
-/// The script's first argument is `$SSH_CONNECTION`: from where its host was reached.
+/// The script's first argument is `$SSH_CONNECTION`: the client's and server's addresses and ports.
 pub(super) const READER: &str = r#"sh -c 'eval "$(while IFS= read -r l && [ "$l" != @sdtd-go ]; do printf "%s\n" "$l"; done)"' sh "$SSH_CONNECTION""#;
 
 /// A running script on a host that exchanges lines with sdtd.
@@ -26,7 +26,7 @@ pub(super) const READER: &str = r#"sh -c 'eval "$(while IFS= read -r l && [ "$l"
 pub struct InteractiveScript {
     stdin: BoxedWriter,
     stdout: BufReader<BoxedReader>,
-    /// Not read, but kept open: the script would end if it wrote to a closed stream.
+    /// Not read, but kept open: SIGPIPE would kill the script if it wrote to a closed stream.
     _stderr: BoxedReader,
     end: BoxedExit,
 }
@@ -59,7 +59,7 @@ impl InteractiveScript {
     /// [`HostError::Lost`].
     pub async fn read_line(&mut self) -> Result<Option<String>, HostError> {
         let mut line = Vec::new();
-        let mut limited = (&mut self.stdout).take(LINE_LIMIT);
+        let mut limited = (&mut self.stdout).take(MAX_LINE_BYTES);
         let read = limited.read_until(b'\n', &mut line).await;
         let length = read.map_err(connection_lost)?;
 
@@ -74,12 +74,12 @@ impl InteractiveScript {
             let _ = self.stdin.shutdown().await;
             drop(self.stdin);
 
-            // A script can't end while it waits to write. Waiting for its end logs it.
+            // Drain stdout, or a full pipe would block the script. Awaiting `end` logs the exit.
             while self.stdout.read_u8().await.is_ok() {}
             let _ = self.end.await;
         };
 
-        if tokio::time::timeout(ENDS_WITHIN, ended).await.is_err() {
+        if tokio::time::timeout(CLOSE_TIMEOUT, ended).await.is_err() {
             debug!("a script did not end when its input was closed");
         }
     }

@@ -1,11 +1,11 @@
 # shellcheck shell=sh disable=SC2154 # state is set above by the caller, nl in sync.sh
-# The host's ledger, a write-ahead log of what sdtd creates. Anything that it does not list is somebody else's.
+# The host's ledger, a write-ahead log of what sdtd creates. sdtd treats anything that is not listed as foreign.
 #
 # 1. A claim is durable before its subject is created.
 # 2. A removal is durable before its subject is disclaimed.
-# 3. What lies in the cluster's own state folder needs no entry.
+# 3. Paths in the cluster's own state directory need no entry.
 
-# The entries that this script has written or will write, and those of both kinds that are not written yet.
+# All claims since the last commit, written or not; and the claims and disclaims that are not written yet.
 claims='' pending_claims='' pending_disclaims=''
 
 is_state_path() { case $1 in "$state" | "$state"/*) ;; *) false ;; esac; }
@@ -18,7 +18,7 @@ add_claim() { # kind name
   pending_claims="$pending_claims+ $1 \"$2\"$nl"
 }
 
-# Adds claims for a path, unless it exists, and for its missing ancestors. Fails if one of these can't become a folder.
+# Adds claims for a path, unless it exists, and for its missing ancestors. Fails if an ancestor is not a directory.
 add_path_claims() { # kind path
   if [ -e "$2" ] || [ -L "$2" ]; then return 0; fi
   claimed_kind=$1 claimed_path=$2 ancestor=${2%/*}
@@ -55,7 +55,7 @@ commit() {
   claims='' pending_claims='' pending_disclaims=''
 }
 
-# Disclaims what was claimed ahead of steps that did not run: somebody else may create it later.
+# Withdraws the claims that were written ahead for steps that never ran: another program may create their subjects.
 disclaim_unused() {
   rest=${claims%"$pending_claims"}
   while [ -n "$rest" ]; do
@@ -71,7 +71,7 @@ disclaim_unused() {
 
 has_user_or_group() { id -u "$1" >/dev/null 2>&1 || getent group "$1" >/dev/null 2>&1; } # name
 
-# Whether a path is a folder or can become one.
+# Succeeds if a path is a directory or does not exist.
 can_be_folder() { # path
   if { [ -e "$1" ] || [ -L "$1" ]; } && [ ! -d "$1" ]; then
     echo "$1 exists already and is not a folder" >&2
@@ -79,8 +79,8 @@ can_be_folder() { # path
   fi
 }
 
-# Creates a folder, and claims it and its ancestors that were missing.
-new_dir() { # path kind
+# Claims and creates a directory and its missing ancestors.
+create_claimed_dir() { # path kind
   if [ -d "$1" ]; then return 0; fi
   can_be_folder "$1" && add_path_claims "$2" "$1" && write_claims || return 1
   sync_later "$1"

@@ -8,16 +8,16 @@
 //!                                    DirectNetwork   only ports, for an sdtd that runs on a host
 //! ```
 //!
-//! - [`RemoteHost`] is what the rest of the program asks. It does not know how a host is reached,
-//!   so tests can put one in memory in its place.
-//! - [`ShellHost`] turns each request into one script, and parses the answer. The scripts come from
-//!   [`step_script`] (with `steps.sh`, `ledger.sh` and `sync.sh`), `lock_request` (with `lock.sh`), `log_tail`
-//!   and `package_upload`. `script_log` describes them in the debug log.
+//! - [`RemoteHost`] is the interface for the rest of the program. It hides the transport, so tests
+//!   can substitute an in-memory host.
+//! - [`ShellHost`] turns each request into one script, and parses its output. The scripts come from
+//!   `step_script` (with `steps.sh`, `ledger.sh` and `sync.sh`), `lock_request` (with `lock.sh`),
+//!   `log_tail` and `package_upload`. `script_log` describes them in the debug log.
 //! - [`SshConnection`] starts commands and opens tunnels (`port_tunnel`). With
 //!   [`PersistentConnections`] it outlives the run.
 //! - `user_shell` (with `user_shell.sh`) connects a command to the operator's terminal.
-//! - [`lock`] turns the answers of single hosts into the lock of the whole cluster.
-//! - [`HostError`] says why a host gave no answer, and what the user can do.
+//! - [`lock`] combines the locks of single hosts into a majority lock of the whole cluster.
+//! - [`HostError`] says why a request to a host failed, and what the user can do.
 
 mod connected_hosts;
 mod direct_network;
@@ -29,7 +29,6 @@ pub mod lock;
 mod lock_request;
 mod log_tail;
 mod package_upload;
-mod peer_keys;
 mod persistent_connections;
 mod port_tunnel;
 mod remote_host;
@@ -38,7 +37,7 @@ mod script_log;
 mod shell_host;
 mod ssh_connection;
 mod step_result;
-pub mod step_script;
+mod step_script;
 mod sudo;
 #[cfg(test)]
 mod tests;
@@ -50,15 +49,16 @@ pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_f
 pub use in_memory_host::InMemoryHost;
 pub use interactive_script::InteractiveScript;
 pub use local_machine::LocalMachine;
-pub use lock_request::LEASE;
+pub use lock_request::PEER_KEYS;
 pub use log_tail::read_log_function;
 pub use package_upload::PackageUpload;
-pub use peer_keys::PEER_KEYS;
 pub use persistent_connections::PersistentConnections;
 pub use remote_host::RemoteHost;
 pub use running_command::{BoxedExit, BoxedReader, BoxedWriter, RunningCommand};
-pub use shell_host::{CommandChannel, PrivilegeMethod, ShellHost, hook_command};
+pub use script_log::host_span;
+pub use shell_host::{CommandChannel, PrivilegeMethod, ShellHost, TIMED_OUT, hook_command};
 pub use ssh_connection::{SocketPaths, SshConnection, SshOptions};
 pub use step_result::{HookResult, StepResult};
+pub use step_script::{HostStatePaths, steps_script, sync_groups};
 pub use sudo::SudoPassword;
 pub use user_shell::{ShellControl, ShellRequest, WindowSize};

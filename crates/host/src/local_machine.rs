@@ -45,7 +45,7 @@ impl LocalMachine {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            // Ctrl-C is for sdtd: what it runs ends its step first.
+            // Ctrl-C must only reach sdtd, so that a running step can finish first.
             .process_group(0)
             .spawn()
             .map_err(|error| HostError::Lost(format!("/bin/sh: {error}")))?;

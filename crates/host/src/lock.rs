@@ -1,13 +1,13 @@
 //! The cluster's lock: two runs never change a cluster at the same time.
 //!
-//! 1. It is a folder on every host, which names its owner. A host answers one request after the
-//!    other (`lock.sh`).
+//! 1. The lock is a directory on every host, which names its owner. Each host serializes its lock
+//!    requests (`lock.sh`).
 //! 2. A run holds the lock when it holds it on more than half of the hosts.
 //! 3. The owner renews the lock while it works, so the lock of a dead owner expires. If the owner
-//!    ran on this machine, its end is recognized at once.
+//!    ran on this machine, its death is detected immediately.
 //! 4. A run that loses its lock ends like one that was interrupted. That happens if `unlock`
 //!    removed it, or this machine slept for longer than a lease.
-//! 5. Runs that change nothing take no lock. Runs without root's rights can't take it, and only
+//! 5. Runs that change nothing take no lock. Runs without root privileges can't take it, and only
 //!    wait until it is free.
 
 use std::collections::BTreeMap;
@@ -18,9 +18,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use tracing::debug;
 
 use sdtd_model::StopSignal;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
+use sdtd_model::event::{Problem, describe_problems};
 use sdtd_model::id::HostName;
 use sdtd_model::retry::Retry;
 
@@ -33,18 +32,44 @@ use super::host_error::{HostError, host_problem};
 use super::step_script::HostStatePaths;
 
 /// The pause between two renewals.
-const RENEW_EVERY: Duration = Duration::from_secs(20);
-/// The pause after a renewal that did not reach most hosts.
-const RENEW_AGAIN: Duration = Duration::from_secs(2);
+const RENEW_INTERVAL: Duration = Duration::from_secs(20);
+/// The pause after a renewal that did not reach a majority of the hosts.
+const RENEW_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the clock is checked, so that a machine that slept renews without delay.
-const TICK: Duration = Duration::from_secs(1);
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two attempts of a run that waits for the lock.
-const TRY_EVERY: Duration = Duration::from_secs(2);
-/// How often a run tries again at once after a [`LockAttempt::Tie`].
+const ACQUIRE_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a run retries after a [`LockAttempt::Tie`] without using up its timeout.
 const MAX_TIES: u32 = 10;
 
-/// What a host has answered to a request about the lock.
-type HostAnswer = (HostName, Result<LockResponse, HostError>);
+/// A host's response to a lock request.
+type HostResponse = (HostName, Result<LockResponse, HostError>);
+
+/// Why the cluster lock was not acquired.
+#[derive(Debug, thiserror::Error)]
+pub enum LockError {
+    /// Another run still held the lock at the timeout.
+    #[error("{}", describe_problems(std::slice::from_ref(.0)))]
+    Held(Problem),
+    /// Fewer than a majority of the hosts responded. There is a problem for each of the others.
+    #[error("{}", describe_problems(.0))]
+    Unreachable(Vec<Problem>),
+    /// The stop signal was raised during the wait.
+    #[error("interrupted while waiting for the cluster's lock")]
+    Interrupted,
+}
+
+impl LockError {
+    /// Converts the error into problems with error codes and help texts.
+    #[must_use]
+    pub fn to_problems(&self) -> Vec<Problem> {
+        match self {
+            Self::Held(problem) => vec![problem.clone()],
+            Self::Unreachable(problems) => problems.clone(),
+            Self::Interrupted => vec![Problem::new(ErrorCode::Interrupted, self.to_string())],
+        }
+    }
+}
 
 /// The cluster's lock, held by this run. A background task renews it until it is released.
 pub struct ClusterLock {
@@ -52,7 +77,7 @@ pub struct ClusterLock {
     renewing: AbortHandle,
 }
 
-/// What a [`ClusterLock`] shares with the task that renews it.
+/// The state that a [`ClusterLock`] shares with its renewal task.
 struct HeldLock {
     connected_hosts: ConnectedHosts,
     state_paths: BTreeMap<HostName, HostStatePaths>,
@@ -66,7 +91,7 @@ struct HeldLock {
 pub struct LockWait<'a> {
     /// The longest time to wait while another run holds the lock.
     pub timeout: Duration,
-    /// Ends the wait if it is requested. It is requested in turn if the lock is lost later.
+    /// Cancels the wait. The renewal task also triggers this signal if the lock is lost later.
     pub stop: &'a StopSignal,
 }
 
@@ -76,15 +101,15 @@ pub struct LockWait<'a> {
 /// why.
 ///
 /// # Errors
-/// When somebody else holds it for longer than `wait.timeout`, most hosts can't be asked, or the
-/// run is interrupted while it waits. `work` has not begun then.
+/// When another run holds the lock for longer than `wait.timeout`, no majority of the hosts is
+/// reachable, or the run is interrupted while it waits. `work` has not begun then.
 pub async fn with_lock<T>(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     run: &str,
     wait: LockWait<'_>,
     work: impl AsyncFnOnce(&ClusterLock) -> T,
-) -> Result<T, CommandFailure> {
+) -> Result<T, LockError> {
     let lock = acquire_lock(connected_hosts, state_paths, run, wait).await?;
     let result = work(&lock).await;
     lock.release().await;
@@ -97,10 +122,10 @@ async fn acquire_lock(
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     run: &str,
     wait: LockWait<'_>,
-) -> Result<ClusterLock, CommandFailure> {
+) -> Result<ClusterLock, LockError> {
     let LockWait { timeout, stop } = wait;
     let owner = LockOwner::current_process(run);
-    let mut retry = Retry::new("take the lock", TRY_EVERY).within(timeout);
+    let mut retry = Retry::new("take the lock", ACQUIRE_RETRY_INTERVAL).within(timeout);
 
     let mut ties = 0;
     loop {
@@ -112,12 +137,12 @@ async fn acquire_lock(
             }
             LockAttempt::Held(problem) | LockAttempt::Tie(problem) => retry
                 .next_pause(&problem.cause)
-                .ok_or_else(|| CommandFailure::new(FailureKind::Locked, problem))?,
+                .ok_or(LockError::Held(problem))?,
         };
         debug!(?pause, ties, "waiting for the cluster's lock");
         tokio::time::sleep(pause).await;
         if stop.is_requested() {
-            return Err(interrupted_wait_failure());
+            return Err(LockError::Interrupted);
         }
     }
     debug!(run, "took the cluster's lock");
@@ -143,18 +168,18 @@ async fn acquire_lock(
 /// Waits until no living run holds the cluster's lock, without taking it. This needs no root.
 ///
 /// # Errors
-/// [`FailureKind::Locked`] if it is still held after `wait.timeout`; [`FailureKind::Interrupted`].
+/// [`LockError::Held`] if it is still held after `wait.timeout`; [`LockError::Interrupted`].
 pub async fn wait_until_unlocked(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     wait: LockWait<'_>,
-) -> Result<(), CommandFailure> {
-    let mut retry = Retry::new("wait for the lock", TRY_EVERY).within(wait.timeout);
-    // A renewal for a run that does not have the lock only names its holder.
+) -> Result<(), LockError> {
+    let mut retry = Retry::new("wait for the lock", ACQUIRE_RETRY_INTERVAL).within(wait.timeout);
+    // A renewal by a run that does not hold the lock changes nothing, and reports the holder.
     let request = LockRequest::Renew(LockOwner::current_process("nobody"));
     loop {
-        let answers = ask_all_hosts(connected_hosts, state_paths, &request).await;
-        let held = answers.iter().find_map(|(host, answer)| match answer {
+        let responses = ask_all_hosts(connected_hosts, state_paths, &request).await;
+        let held = responses.iter().find_map(|(host, answer)| match answer {
             Ok(LockResponse::Held(Some(other), age)) if *age <= LEASE && !other.is_known_dead() => {
                 Some(lock_held_problem(host, &other.describe(*age)))
             }
@@ -164,10 +189,10 @@ pub async fn wait_until_unlocked(
         match held {
             None => return Ok(()),
             Some(problem) if retry.pause_after(&problem.cause).await => {}
-            Some(problem) => return Err(CommandFailure::new(FailureKind::Locked, problem)),
+            Some(problem) => return Err(LockError::Held(problem)),
         }
         if wait.stop.is_requested() {
-            return Err(interrupted_wait_failure());
+            return Err(LockError::Interrupted);
         }
     }
 }
@@ -179,57 +204,52 @@ fn lock_held_problem(host: &HostName, who: &str) -> Problem {
     Problem::new(ErrorCode::LockHeld, cause).with_help(help)
 }
 
-fn interrupted_wait_failure() -> CommandFailure {
-    CommandFailure::from_cause(
-        FailureKind::Interrupted,
-        ErrorCode::Interrupted,
-        "interrupted while waiting for the cluster's lock",
-    )
-}
-
 impl HeldLock {
     /// Renews the lock, and returns only when it is lost.
     async fn keep_renewing(&self) {
         let mut last = SystemTime::now();
-        let mut pause = RENEW_EVERY;
+        let mut pause = RENEW_INTERVAL;
         while self.lost.get().is_none() {
-            tokio::time::sleep(TICK).await;
-            // The wall clock goes on while this machine sleeps. If it was set back, renew now.
+            tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
+            // The wall clock, unlike `Instant`, advances during suspend. If set back, renew now.
             if last.elapsed().is_ok_and(|since| since < pause) {
                 continue;
             }
 
             let request = LockRequest::Renew(self.owner.clone());
-            let answers = ask_hosts_within(
+            let responses = ask_hosts_within(
                 &self.connected_hosts,
                 &self.state_paths,
                 &request,
-                RENEW_EVERY,
+                RENEW_INTERVAL,
             )
             .await;
             last = SystemTime::now();
 
             let hosts = self.state_paths.len();
-            let granted = count_granted(&answers);
+            let granted = count_granted(&responses);
             pause = if granted * 2 > hosts {
-                RENEW_EVERY
+                RENEW_INTERVAL
             } else {
-                RENEW_AGAIN
+                RENEW_RETRY_INTERVAL
             };
 
-            // Only refusals count: hosts that do not answer may still hold it for this run.
-            let answered = answers.iter().filter(|(_, answer)| answer.is_ok()).count();
+            // Only refusals count: unresponsive hosts may still hold the lock for this run.
+            let answered = responses
+                .iter()
+                .filter(|(_, answer)| answer.is_ok())
+                .count();
             let refused = answered - granted;
             if refused * 2 >= hosts {
                 debug!(refused, hosts, "lost the cluster's lock");
-                let _ = self.lost.set(lost_lock_problem(&answers));
+                let _ = self.lost.set(lost_lock_problem(&responses));
             }
         }
     }
 }
 
-fn lost_lock_problem(answers: &[HostAnswer]) -> Problem {
-    let other = answers.iter().find_map(|(_, answer)| match answer {
+fn lost_lock_problem(responses: &[HostResponse]) -> Problem {
+    let other = responses.iter().find_map(|(_, answer)| match answer {
         Ok(LockResponse::Held(Some(other), age)) => Some(other.describe(*age)),
         _ => None,
     });
@@ -246,30 +266,30 @@ fn lost_lock_problem(answers: &[HostAnswer]) -> Problem {
 }
 
 enum LockAttempt {
-    /// This run has it.
+    /// This run holds the lock.
     Taken,
-    /// Another run has it.
+    /// Another run holds the lock.
     Held(Problem),
-    /// Several runs tried at the same moment, and none got most of the hosts.
+    /// Several runs tried concurrently, and none got a majority of the hosts.
     Tie(Problem),
 }
 
-/// Returns a random time of up to half a second, so that two runs do not collide again.
+/// Returns a random backoff of up to half a second, so that two runs do not collide again.
 fn random_pause() -> Duration {
     Duration::from_millis(fastrand::u64(..500))
 }
 
-fn count_granted(answers: &[HostAnswer]) -> usize {
-    answers
+fn count_granted(responses: &[HostResponse]) -> usize {
+    responses
         .iter()
         .filter(|(_, answer)| matches!(answer, Ok(LockResponse::Yes)))
         .count()
 }
 
 /// Returns the largest number of hosts on which one and the same other run holds the lock.
-fn count_most_held(answers: &[HostAnswer]) -> usize {
+fn count_most_held(responses: &[HostResponse]) -> usize {
     let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
-    for (_, answer) in answers {
+    for (_, answer) in responses {
         if let Ok(LockResponse::Held(Some(other), _)) = answer {
             *runs.entry(&other.run).or_default() += 1;
         }
@@ -277,13 +297,13 @@ fn count_most_held(answers: &[HostAnswer]) -> usize {
     runs.into_values().max().unwrap_or_default()
 }
 
-/// Tries once to lock all hosts. It fails if it gets no majority only because hosts can't be asked.
+/// Tries once to lock all hosts. Fails if only unreachable hosts have prevented a majority.
 async fn try_to_acquire(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     owner: &LockOwner,
-) -> Result<LockAttempt, CommandFailure> {
-    let mut answers = ask_all_hosts(
+) -> Result<LockAttempt, LockError> {
+    let mut responses = ask_all_hosts(
         connected_hosts,
         state_paths,
         &LockRequest::Take(owner.clone()),
@@ -291,7 +311,7 @@ async fn try_to_acquire(
     .await;
 
     // Only this machine can tell that an owner is dead, so that takes a second request.
-    for (host, answer) in &mut answers {
+    for (host, answer) in &mut responses {
         if let Ok(LockResponse::Held(Some(dead), _)) = answer
             && dead.is_known_dead()
             && let (Some(remote), Some(at)) = (connected_hosts.get(host), state_paths.get(host))
@@ -305,8 +325,8 @@ async fn try_to_acquire(
         }
     }
 
-    let taken = count_granted(&answers);
-    if taken * 2 > answers.len() {
+    let taken = count_granted(&responses);
+    if taken * 2 > responses.len() {
         return Ok(LockAttempt::Taken);
     }
 
@@ -318,9 +338,9 @@ async fn try_to_acquire(
     )
     .await;
 
-    let is_tie = taken > 0 && count_most_held(&answers) * 2 <= answers.len();
+    let is_tie = taken > 0 && count_most_held(&responses) * 2 <= responses.len();
     let mut unreachable = Vec::new();
-    for (host, answer) in answers {
+    for (host, answer) in responses {
         let who = match answer {
             Ok(LockResponse::Held(Some(other), age)) => other.describe(age),
             Ok(LockResponse::Held(None, _) | LockResponse::HeldByUnknown(_)) => {
@@ -333,34 +353,32 @@ async fn try_to_acquire(
             }
         };
         let problem = lock_held_problem(&host, &who);
-        return Ok(match is_tie {
-            true => LockAttempt::Tie(problem),
-            false => LockAttempt::Held(problem),
+        return Ok(if is_tie {
+            LockAttempt::Tie(problem)
+        } else {
+            LockAttempt::Held(problem)
         });
     }
-    Err(CommandFailure::of_problems(
-        FailureKind::Unreachable,
-        unreachable,
-    ))
+    Err(LockError::Unreachable(unreachable))
 }
 
-/// Sends a lock request to all hosts at once. The responses are in the order of the hosts' names.
+/// Sends a lock request to all hosts concurrently. The responses are sorted by host name.
 pub async fn ask_all_hosts(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     request: &LockRequest,
 ) -> Vec<(HostName, Result<LockResponse, HostError>)> {
-    // The request has a time limit of its own.
+    // `request_lock` has a timeout of its own.
     ask_hosts_within(connected_hosts, state_paths, request, Duration::MAX).await
 }
 
-/// The limit is for each host by itself, so that one that hangs does not hide what the others say.
+/// The timeout is per host, so that a hanging host does not hide the responses of the others.
 async fn ask_hosts_within(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     request: &LockRequest,
     within: Duration,
-) -> Vec<HostAnswer> {
+) -> Vec<HostResponse> {
     let mut tasks = JoinSet::new();
     for (host, at) in state_paths {
         let hosts = connected_hosts.clone();
@@ -382,9 +400,9 @@ async fn ask_hosts_within(
         });
     }
 
-    let mut answers = tasks.join_all().await;
-    answers.sort_by(|a, b| a.0.cmp(&b.0));
-    answers
+    let mut responses = tasks.join_all().await;
+    responses.sort_by(|a, b| a.0.cmp(&b.0));
+    responses
 }
 
 impl ClusterLock {
@@ -407,7 +425,7 @@ impl ClusterLock {
     }
 }
 
-/// A run that is cancelled can't release its lock. It stops renewing it, so that it expires.
+/// A cancelled run can't release its lock. Dropping stops the renewal, so that the lease expires.
 impl Drop for ClusterLock {
     fn drop(&mut self) {
         self.renewing.abort();

@@ -1,57 +1,61 @@
-# The lock of one host: the folder $lock, and in it the file `owner`. Whoever looks at it or changes it has a `flock` on
-# the folder above until the answer is given: nothing happens between a look and what follows from it.
+# One host's part of the cluster lock: the directory $lock, with the file `owner`. Every request holds a `flock` on the
+# parent directory, so the check and the update are atomic.
 # shellcheck shell=sh disable=SC2154 # lock, owner, dead and lease are set above by the caller
 # Monitors without privileges must see the lock.
 umask 022
 state=${lock%/*}
-say() { echo "@lock $*"; }
+respond() { echo "@lock $*"; }
 
-# Waits until no other request is being answered. It fails where the folder above is not there.
-enter() {
+# Takes the flock on the state directory, which serializes requests. Fails if that directory does not exist.
+flock_state_dir() {
   while [ -d "$state" ]; do
     exec 9<"$state"
     flock -w 20 9 || { echo "another program has locked $state for 20 s" >&2; exit 1; }
-    # Whoever took the cluster off this host removed the folder, and another may have made it again.
+    # During the wait, one run may have removed the directory, and another recreated it. Then lock the new inode.
     # shellcheck disable=SC3013 # dash and busybox have it
-    [ "$state" -ef /proc/self/fd/9 ] && return 0
+    if [ "$state" -ef /proc/self/fd/9 ]; then return 0; fi
   done
   return 1
 }
 
 read_holder() { holder=''; { IFS= read -r holder <"$lock/owner"; } 2>/dev/null; }
-age() { echo $(($(date +%s) - $(stat -c %Y "$lock/owner" 2>/dev/null || date +%s))); }
-say_held() { say held "$(age)" "$holder"; }
+lease_age() { echo $(($(date +%s) - $(stat -c %Y "$lock/owner" 2>/dev/null || date +%s))); }
+respond_held() { respond held "$(lease_age)" "$holder"; }
 
-# It is free where nobody is named, where it was not renewed in time, and where $dead still stands there: the owner that
-# the caller knows to be gone.
+# The lock is free if it has no holder, if its lease has expired, or if the holder is $dead: an owner that the caller
+# knows to have exited.
 take() {
-  until enter; do
+  until flock_state_dir; do
     can_be_folder "$state" && add_path_claims internal "$state" && write_claims && mkdir -p "$state" || exit 1
   done
   read_holder
   case $holder in
     '' | "$owner" | "$dead") ;;
-    *) [ "$(age)" -gt "$lease" ] || { say_held; return; } ;;
+    *) if ! [ "$(lease_age)" -gt "$lease" ]; then respond_held; return; fi ;;
   esac
-  { [ -d "$lock" ] || mkdir "$lock"; } && printf '%s\n' "$owner" >"$lock/owner" || exit 1
+  if [ ! -d "$lock" ]; then mkdir "$lock" || exit 1; fi
+  printf '%s\n' "$owner" >"$lock/owner" || exit 1
   exec 9<&-
   sweep_fan_out "$state"
-  say yes
+  respond yes
 }
 
-# A run that removes the cluster from this host removes the lock with it.
+# Renewal succeeds without a state directory: a run that removes the cluster from this host removes its own lock too.
 renew() {
-  enter || { say yes; return; }
+  if ! flock_state_dir; then respond yes; return; fi
   read_holder
-  if [ "$holder" = "$owner" ]; then touch "$lock/owner"; say yes; else say_held; fi
+  if [ "$holder" = "$owner" ]; then touch "$lock/owner"; respond yes; else respond_held; fi
 }
 
 release() {
-  ! enter || { read_holder; [ "$holder" != "$owner" ] || rm -rf "$lock"; }
-  say yes
+  if flock_state_dir; then
+    read_holder
+    if [ "$holder" = "$owner" ]; then rm -rf "$lock"; fi
+  fi
+  respond yes
 }
 
-break_it() {
-  ! enter || rm -rf "$lock"
-  say yes
+break_lock() {
+  if flock_state_dir; then rm -rf "$lock"; fi
+  respond yes
 }

@@ -1,4 +1,4 @@
-//! What a host is asked about the cluster's lock, and what it answers.
+//! The requests and responses with which a single host takes part in the cluster's lock.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,11 +6,13 @@ use sdtd_facts::FOLDER_FUNCTIONS;
 use sdtd_model::format::shell::quote;
 use sdtd_model::unix_time_seconds;
 
-use super::peer_keys::PEER_KEYS;
 use super::step_script::{HostStatePaths, LEDGER};
 
 /// The seconds after which a lock that was not renewed is free for others.
 pub const LEASE: u64 = 90;
+/// The shell functions that add and remove the SSH keys with which hosts reach each other during a
+/// run, in a login user's `authorized_keys`.
+pub const PEER_KEYS: &str = include_str!("keys.sh");
 
 /// The run that owns a lock. Hosts store it as one line of JSON, and compare it as text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,9 +23,9 @@ pub struct LockOwner {
     pub user: String,
     /// The machine that sdtd runs on.
     pub machine: String,
-    /// sdtd's process there.
+    /// The PID of sdtd on that machine.
     pub pid: u32,
-    /// When it took the lock, in seconds since 1970.
+    /// When the run took the lock, in seconds since 1970.
     pub since: u64,
 }
 
@@ -105,13 +107,13 @@ pub enum LockRequest {
 }
 
 impl LockRequest {
-    /// Returns the function of `lock.sh` that carries it out.
+    /// Returns the function of `lock.sh` that executes this request.
     pub(super) fn shell_function(&self) -> &'static str {
         match self {
             Self::Take(_) | Self::TakeOver { .. } => "take",
             Self::Renew(_) => "renew",
             Self::Release(_) => "release",
-            Self::Break => "break_it",
+            Self::Break => "break_lock",
         }
     }
 }
@@ -121,11 +123,11 @@ impl LockRequest {
 pub enum LockResponse {
     /// The request was carried out.
     Yes,
-    /// The caller does not have the lock. Says who has it, if anybody, and how many seconds ago it
-    /// was renewed.
+    /// The caller does not hold the lock. Contains the holder, if any, and the seconds since the
+    /// last renewal.
     Held(Option<LockOwner>, u64),
-    /// The lock names an owner that can't be read, as after a full disk. Says how many seconds ago
-    /// it was renewed.
+    /// The lock's owner can't be parsed, for example after a full disk. Contains the seconds since
+    /// the last renewal.
     HeldByUnknown(u64),
 }
 
@@ -181,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_owner_is_gone_when_its_process_here_is() {
+    fn owner_is_dead_only_if_its_local_process_has_exited() {
         let mut me = LockOwner::current_process("r1");
         assert!(!me.is_known_dead());
         me.pid = u32::MAX;
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_read() {
+    fn lock_responses_are_parsed() {
         let me = LockOwner::current_process("r1");
         let line = format!(
             "@lock held 12 {}",

@@ -1,6 +1,6 @@
 //! The end of an instance's logs: the script that prints it, and the parser of its output.
 //!
-//! An instance has two logs: the file that it writes itself, and what it prints. The second is in
+//! An instance has two logs: its own log file, and its stdout and stderr. The second is in
 //! the journal, or in its `.out` file on a host without systemd.
 
 use std::time::Duration;
@@ -10,12 +10,13 @@ use sdtd_plan_model::InstanceView;
 
 use super::step_script::{AS_SERVICE, HostStatePaths};
 
-/// Begins the line between the two logs, in which the host says from when on lines are wanted.
+/// The prefix of the line that separates the two logs. That line has the cutoff time.
 const SINCE: &str = "@sdtd-since ";
 
 /// Returns the shell function `read_log FILE OPTION…`, which runs `tail` on a log of an instance.
 ///
-/// It refuses a link. The service can still put one there a moment later, so root reads as its user.
+/// The function refuses symlinks. The service could plant one right after that check, so root reads
+/// the file as the service's user.
 #[must_use]
 pub fn read_log_function(member: &InstanceView) -> String {
     let user = quote(member.user.as_deref().unwrap_or_default());
@@ -43,7 +44,7 @@ pub(super) fn log_tail_script(
     let mut script = read_log_function(member);
     script += &format!("read_log {log} -n {lines} 2>/dev/null\necho\n");
 
-    // By the host's clock, as its services write their logs.
+    // The cutoff is computed on the host, because the logs' timestamps come from the host's clock.
     if let Some(seconds) = seconds {
         script += &format!("date --date='-{seconds} seconds' '+{SINCE}%F %T' 2>/dev/null\n");
     }
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_log_what_is_older_goes_with_its_stack_traces() {
+    fn old_lines_are_dropped_with_their_stack_traces() {
         let log = "\
 2026-01-31 11:59:59,000 ERROR old
 \tat an.old.trace

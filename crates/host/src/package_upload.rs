@@ -1,8 +1,8 @@
-//! Uploads a package to a host, and continues an upload that was cut off.
+//! Uploads a package to a host, and resumes an interrupted upload.
 //!
-//! 1. A command on the host says how many bytes it has: `@had N`.
-//! 2. It gets the rest on its standard input, and writes it at that offset. It does not append, so
-//!    late bytes of a broken connection do no harm.
+//! 1. A command on the host reports the size of the partial file: `@had N`.
+//! 2. The command reads the rest from stdin, and writes it at that offset. It does not use append
+//!    mode, so late bytes of a broken connection do no harm.
 //! 3. The step that unpacks the package checks its SHA-256.
 
 use std::io::{self, SeekFrom};
@@ -13,22 +13,22 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufR
 
 use sdtd_model::format::shell::quote;
 
-use super::running_command::{ANSWER_LIMIT, BoxedReader, BoxedWriter};
+use super::running_command::{BoxedReader, BoxedWriter, MAX_OUTPUT_BYTES};
 use super::step_script::HostStatePaths;
 
-/// How many bytes of a package are read at once.
-const CHUNK: usize = 256 << 10;
-/// The slowest upload that is waited for, in bytes a second.
-const SLOWEST_RATE: u64 = 50_000;
+/// The size of the buffer for reading a package.
+const CHUNK_BYTES: usize = 256 << 10;
+/// The upload rate, in bytes per second, from which the timeout is computed.
+const MIN_UPLOAD_RATE: u64 = 50_000;
 
 /// A package file on this machine that is to be uploaded to a host.
 #[derive(Debug, Clone, Copy)]
 pub struct PackageUpload<'a> {
     /// The file on this machine.
     pub file: &'a Path,
-    /// Its SHA-256.
+    /// The package's SHA-256.
     pub sha256: &'a str,
-    /// Its size in bytes. A smaller number uploads only the beginning of the file.
+    /// The package's size in bytes. A smaller number uploads only a prefix of the file.
     pub size: u64,
 }
 
@@ -44,7 +44,7 @@ impl PackageUpload<'_> {
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        Duration::from_secs(60 + self.size / SLOWEST_RATE)
+        Duration::from_secs(60 + self.size / MIN_UPLOAD_RATE)
     }
 
     /// Sends the file from `offset` on, and closes the stream. Returns the bytes that it sent;
@@ -60,7 +60,7 @@ impl PackageUpload<'_> {
         let mut rest = file.take(self.size.saturating_sub(offset));
 
         let mut sent = 0;
-        let mut chunk = vec![0; CHUNK];
+        let mut chunk = vec![0; CHUNK_BYTES];
         loop {
             let length = rest.read(&mut chunk).await?;
             if length == 0 {
@@ -81,7 +81,7 @@ pub(super) async fn read_existing_size(
     stdout: &mut BufReader<BoxedReader>,
 ) -> io::Result<Option<u64>> {
     // A login may print lines of its own first.
-    let mut lines = stdout.take(ANSWER_LIMIT).lines();
+    let mut lines = stdout.take(MAX_OUTPUT_BYTES).lines();
     while let Some(line) = lines.next_line().await? {
         if let Some(number) = line.strip_prefix("@had ") {
             return Ok(number.trim().parse().ok());

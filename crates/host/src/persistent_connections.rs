@@ -1,9 +1,9 @@
 //! SSH connections that stay open when a run ends, for the next run. A run that changes nothing
 //! spends most of its time on the key exchange of new connections.
 //!
-//! 1. They are in one folder that only its owner can use: who can put a socket there could pose as
-//!    any host.
-//! 2. Each has a name, which is a link to its control socket.
+//! 1. The control sockets are in one private directory: anybody who could put a socket there could
+//!    impersonate any host.
+//! 2. Each connection has a name, which is a symlink to its control socket.
 //! 3. One run uses a connection at a time, and holds a file lock on its name. sshd allows ten
 //!    channels on a connection, too few for two runs.
 
@@ -16,11 +16,11 @@ use std::time::Duration;
 use openssh::Session;
 use tracing::debug;
 
-/// The beginning of the names of the folders that the crate `openssh` creates for connections.
+/// The name prefix of the directories that the crate `openssh` creates for connections.
 const FOLDER_PREFIX: &str = ".ssh-connection";
-/// The control socket in such a folder.
+/// The name of the control socket in a connection's directory.
 const SOCKET: &str = "master";
-/// The age from which a folder without a socket is left over: a connection is made in less time.
+/// The age at which a directory without a socket is stale: connecting takes less time than this.
 const LEFTOVER_AGE: Duration = Duration::from_mins(2);
 
 /// The folder of SSH connections that stay open for later runs, each linked under its name.
@@ -38,7 +38,7 @@ impl PersistentConnections {
     /// Opens the folder of persistent connections, and creates it if needed.
     ///
     /// # Errors
-    /// When it can't be created, or other users have access to it.
+    /// When the directory can't be created, or other users have access to it.
     pub fn open_folder(folder: &Path) -> io::Result<Self> {
         let created = DirBuilder::new().mode(0o700).create(folder);
         if let Err(error) = created
@@ -117,7 +117,7 @@ impl SocketNameClaim {
     }
 
     /// Returns the connection that an earlier run left under this name, if its local ssh process
-    /// still answers.
+    /// still responds.
     pub(super) async fn resume_session(&self) -> Option<Session> {
         let session = session_of_socket(&std::fs::read_link(&self.link).ok()?);
         session
@@ -133,7 +133,7 @@ impl SocketNameClaim {
     pub(super) fn keep_session(&self, session: Session) -> io::Result<Session> {
         let (socket, _) = session.detach();
 
-        // A link can't be created over another one, but it can be renamed over it.
+        // symlink(2) can't overwrite an existing link, but rename(2) replaces it atomically.
         let aside = self.link.with_extension("new");
         let _ = std::fs::remove_file(&aside);
         symlink(&socket, &aside)?;
@@ -147,13 +147,13 @@ impl SocketNameClaim {
     }
 }
 
-/// Unlike a new session, this one does not end the connection when it is dropped.
+/// Unlike a new session, the returned session leaves the connection open when it is dropped.
 fn session_of_socket(socket: &Path) -> Session {
     Session::resume_mux(socket.into(), None)
 }
 
-/// Closes the connection that a link names, and returns whether it was open. It takes no new
-/// channels, and ends after those that it has.
+/// Closes the connection that a link names, and returns whether it was open. The ssh master accepts
+/// no new channels, and exits once its open channels are closed.
 async fn end_linked_connection(link: &Path) -> bool {
     let Ok(socket) = std::fs::read_link(link) else {
         return false;
@@ -165,7 +165,7 @@ async fn end_linked_connection(link: &Path) -> bool {
         return false;
     }
 
-    // What stays here is removed later, as a leftover.
+    // If this fails, `remove_leftover_folders` removes the directory later.
     if let Some(folder) = socket.parent() {
         let _ = std::fs::remove_dir_all(folder);
     }
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_claimed_once_and_free_again_after() {
+    fn connection_name_is_exclusive_until_dropped() {
         let (_folder, kept) = opened();
         let first = kept.claim_name("pi1").expect("a file");
         assert!(first.is_some());
@@ -199,17 +199,17 @@ mod tests {
     fn a_folder_that_others_can_write_is_refused() {
         let (folder, kept) = opened();
         std::fs::set_permissions(&kept.0, std::fs::Permissions::from_mode(0o770)).expect("ours");
-        let told = PersistentConnections::open_folder(&kept.0)
+        let message = PersistentConnections::open_folder(&kept.0)
             .expect_err("refused")
             .to_string();
-        assert!(told.contains("only you can read and write"), "{told}");
+        assert!(message.contains("only you can read and write"), "{message}");
         let link = folder.path().join("link");
         symlink(folder.path(), &link).expect("a link");
         assert!(PersistentConnections::open_folder(&link).is_err());
     }
 
     #[tokio::test]
-    async fn what_is_dead_is_not_resumed_and_swept_once_it_is_old() {
+    async fn dead_connection_is_not_resumed_and_stale_directory_is_removed() {
         let (folder, kept) = opened();
         let [old, young] =
             ["old", "young"].map(|name| kept.0.join(format!("{FOLDER_PREFIX}{name}")));

@@ -1,11 +1,11 @@
 //! A stream to a port behind an SSH connection, as `ssh -W` opens it. Unlike a port forward, it
 //! fails if nothing listens on the port.
 //!
-//! We ask the ssh master process for it, by OpenSSH's PROTOCOL.mux:
+//! The stream is requested from the ssh master process, following OpenSSH's PROTOCOL.mux:
 //!
-//! 1. Connect to the master's control socket, and exchange greetings.
+//! 1. Connect to the master's control socket, and exchange `MUX_MSG_HELLO`.
 //! 2. Send `MUX_C_NEW_STDIO_FWD` with the address and the port.
-//! 3. Pass it two sockets, as the standard input and output of the stream.
+//! 3. Pass the master two sockets, as the standard input and output of the stream.
 //! 4. Keep the control connection open for as long as the stream is used.
 
 use std::io::{self, Read as _};
@@ -19,16 +19,16 @@ use sendfd::SendWithFd as _;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::UnixStream;
 
-// The numbers of PROTOCOL.mux.
+// The message types and the version of PROTOCOL.mux.
 const HELLO: u32 = 0x0000_0001;
 const VERSION: u32 = 4;
 const STDIO_FORWARD: u32 = 0x1000_0008;
 const OPENED: u32 = 0x8000_0006;
 const FAILED: u32 = 0x8000_0003;
-/// The number of the only request on each control connection.
-const REQUEST: u32 = 0;
-/// The longest answer of an ssh master that is accepted, in bytes.
-const LONGEST: usize = 64 << 10;
+/// The ID of the only request on each control connection.
+const REQUEST_ID: u32 = 0;
+/// The maximum size of a message from the ssh master.
+const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 /// A client of an ssh master process that requests nothing, which keeps the process running.
 pub(super) struct IdleMasterClient(Pair);
@@ -40,7 +40,7 @@ impl IdleMasterClient {
 
     /// Whether the ssh master still runs.
     ///
-    /// It asks the socket itself, since the runtime may not have noticed the end yet.
+    /// This reads the socket directly, since the async runtime may not have noticed the EOF yet.
     pub(super) fn is_open(&self) -> bool {
         match (&self.0).read(&mut [0; 64]) {
             Ok(length) => length > 0,
@@ -79,7 +79,7 @@ impl PortTunnel {
         let mut control = open_control_socket(master).await?;
         let request = [
             &STDIO_FORWARD.to_be_bytes()[..],
-            &REQUEST.to_be_bytes(),
+            &REQUEST_ID.to_be_bytes(),
             &encode_text("")?,
             &encode_text(host)?,
             &u32::from(port).to_be_bytes(),
@@ -91,8 +91,8 @@ impl PortTunnel {
         let writes = pass_socket_end(&control).await?;
         let reads = pass_socket_end(&control).await?;
 
-        let answer = receive_message(&mut control).await?;
-        match message_type(&answer) {
+        let response = receive_message(&mut control).await?;
+        match message_type(&response) {
             Some(OPENED) => Ok(Self {
                 reads,
                 writes,
@@ -106,7 +106,7 @@ impl PortTunnel {
     }
 }
 
-/// Whether an attempt to open a port shows that its host is up. A refusal does, too.
+/// Whether an attempt to open a port shows that its host is up. `ECONNREFUSED` proves that too.
 pub(super) fn has_host_answered<T>(attempt: &io::Result<T>) -> bool {
     match attempt {
         Ok(_) => true,
@@ -145,7 +145,7 @@ async fn send_message(control: &mut UnixStream, message: &[u8]) -> io::Result<()
 
 async fn receive_message(control: &mut UnixStream) -> io::Result<Vec<u8>> {
     let length = control.read_u32().await? as usize;
-    if length > LONGEST {
+    if length > MAX_MESSAGE_BYTES {
         return Err(io::Error::other(
             "the ssh master process sent an invalid answer",
         ));
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_idle_client_notices_the_end_of_its_master() {
+    async fn idle_client_detects_that_the_ssh_master_exited() {
         let folder = tempfile::tempdir().expect("a folder");
         let socket = folder.path().join("master");
         let listener = UnixListener::bind(&socket).expect("a socket");

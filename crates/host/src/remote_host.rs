@@ -1,4 +1,4 @@
-//! A host, however it is reached.
+//! The interface to a host, independent of the transport.
 //!
 //! A step, hook or script that fails is a result of its request. An `Err` means that there is no
 //! result, usually because the connection was lost or sudo refused.
@@ -33,7 +33,7 @@ impl RemoteHost {
     /// Collects the facts about the host with a single script.
     ///
     /// # Errors
-    /// [`HostError::Facts`] if its answer can't be used; others if there is none.
+    /// [`HostError::Facts`] if the script's output can't be used; others if there is no output.
     pub async fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
         match self {
             Self::Shell(shell) => shell.collect_facts(request).await,
@@ -44,7 +44,7 @@ impl RemoteHost {
     /// Runs steps until one fails. `report` gets the number of each, from `first`, and its result.
     ///
     /// # Errors
-    /// [`HostError::Lost`] or [`HostError::TimedOut`] before the last step has answered. The steps
+    /// [`HostError::Lost`] or [`HostError::TimedOut`] before the last step has reported. The steps
     /// that were not reported may have run.
     pub async fn run_steps(
         &self,
@@ -87,7 +87,7 @@ impl RemoteHost {
         }
     }
 
-    /// Dials all `ports` at once, and returns the first in the list that accepts in time.
+    /// Dials all `ports` concurrently, and returns the first in the list that accepts in time.
     pub async fn find_reachable_port(
         &self,
         address: &str,
@@ -118,7 +118,7 @@ impl RemoteHost {
         }
     }
 
-    /// Asks this one host about the cluster's lock. [`crate::lock`] combines the answers of all.
+    /// Sends a lock request to this host alone. [`crate::lock`] combines all hosts' responses.
     pub async fn request_lock(
         &self,
         state_paths: &HostStatePaths,
@@ -134,7 +134,7 @@ impl RemoteHost {
     /// Runs a script that must not call `exit`, and passes on each line of its output. Returns its
     /// exit code, which is 124 after `within`.
     ///
-    /// The debug log gets the commands at its end, so a secret belongs into a variable.
+    /// The script's last commands are written to the debug log, so pass secrets in variables.
     ///
     /// # Errors
     /// As [`ShellHost::run_script`].
@@ -212,8 +212,8 @@ impl RemoteHost {
         }
     }
 
-    /// Reconnects if the SSH connection has ended, without the pause that requests keep after a
-    /// failed attempt. A failure is only logged.
+    /// Reconnects if the SSH connection has ended, without the backoff that requests observe after
+    /// a failed attempt. A failure is only logged.
     pub async fn restore_connection(&self) {
         if let Self::Shell(shell) = self
             && let CommandChannel::Ssh(ssh) = &shell.channel

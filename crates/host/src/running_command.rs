@@ -8,8 +8,8 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader}
 
 use super::host_error::HostError;
 
-/// The most bytes that are read of a host's answer: more is a fault, not an answer.
-pub(super) const ANSWER_LIMIT: u64 = 16 << 20;
+/// The maximum number of bytes that are read from a command's output. More indicates a fault.
+pub(super) const MAX_OUTPUT_BYTES: u64 = 16 << 20;
 
 /// The standard input of a running command.
 pub type BoxedWriter = Pin<Box<dyn AsyncWrite + Send>>;
@@ -21,25 +21,25 @@ pub type BoxedExit = Pin<Box<dyn Future<Output = Result<Option<i32>, HostError>>
 
 /// A running command with its input, its output and its exit code.
 pub struct RunningCommand {
-    /// Its standard input.
+    /// The command's standard input.
     pub stdin: BoxedWriter,
-    /// Its standard output.
+    /// The command's standard output.
     pub stdout: BoxedReader,
-    /// Its standard error.
+    /// The command's standard error.
     pub stderr: BoxedReader,
-    /// Waits for its end and returns its exit code.
+    /// Waits for the command to exit, and yields its exit code.
     pub end: BoxedExit,
 }
 
-/// Passes each line of a stream to `line`, up to [`ANSWER_LIMIT`].
+/// Passes each line of a stream to `line`, up to [`MAX_OUTPUT_BYTES`].
 pub(super) async fn read_lines(
     stream: BoxedReader,
     line: &mut (dyn FnMut(&str) + Send),
 ) -> io::Result<()> {
-    let mut reader = BufReader::new(stream.take(ANSWER_LIMIT));
+    let mut reader = BufReader::new(stream.take(MAX_OUTPUT_BYTES));
     let mut bytes = Vec::new();
     while reader.read_until(b'\n', &mut bytes).await? > 0 {
-        // Only the end of the line: a carriage return before it may be part of a file's text.
+        // Strip only the newline: a carriage return before it may be part of a file's content.
         let text = String::from_utf8_lossy(&bytes);
         line(text.strip_suffix('\n').unwrap_or(&text));
         bytes.clear();
@@ -47,10 +47,13 @@ pub(super) async fn read_lines(
     Ok(())
 }
 
-/// Reads a stream as text, up to [`ANSWER_LIMIT`].
+/// Reads a stream as text, up to [`MAX_OUTPUT_BYTES`].
 pub(super) async fn read_all(stream: BoxedReader) -> io::Result<String> {
     let mut bytes = Vec::new();
-    stream.take(ANSWER_LIMIT).read_to_end(&mut bytes).await?;
+    stream
+        .take(MAX_OUTPUT_BYTES)
+        .read_to_end(&mut bytes)
+        .await?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 

@@ -4,32 +4,39 @@
 //! secrets. The log masks only secrets that it knows, so:
 //!
 //! 1. A script is described, never copied: by its steps, or by the commands at its end.
-//! 2. Its input and output are not logged. Only a hook's answer is, which users see anyway.
-//! 3. Its error output is logged if it fails, and otherwise only at the level `trace`.
+//! 2. A script's stdin and stdout are not logged, except a hook's result, which users see anyway.
+//! 3. A script's stderr is logged if the script fails, and otherwise only at the level `trace`.
 //! 4. Lines are logged whole or not at all, since half a secret would not be masked.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use tracing::{debug, trace};
+use tracing::{Span, debug, debug_span, trace};
 
+use sdtd_model::id::HostName;
 use sdtd_plan_model::Step;
 
 use super::host_error::HostError;
 use super::running_command::{RunningCommand, last_lines};
 
 /// How many lines of error output are logged.
-const ERROR_LINES: usize = 20;
-/// The most commands that are logged of a script.
-const COMMAND_LINES: usize = 5;
-/// The most bytes of such a command. A longer one carries data.
-const COMMAND_LIMIT: usize = 400;
+const MAX_ERROR_LINES: usize = 20;
+/// The maximum number of a script's commands that are logged.
+const MAX_COMMANDS: usize = 5;
+/// The maximum length of a logged command. A longer command probably carries a payload.
+const MAX_COMMAND_BYTES: usize = 400;
 
-/// Counts the scripts of this process, so that the entries of one can be found among all others.
+/// Counts the scripts of this process, so that each script's log entries share a number.
 static SCRIPTS: AtomicU64 = AtomicU64::new(1);
 
-/// A script that was sent to a host, until its end is logged.
+/// Returns the span for work on one host. It prefixes debug log entries with `host{name=pi1}`.
+#[must_use]
+pub fn host_span(host: &HostName) -> Span {
+    debug_span!("host", name = %host)
+}
+
+/// Logs the start and the end of a script that is sent to a host.
 pub(super) struct ScriptLog {
     host: String,
     number: u64,
@@ -94,7 +101,7 @@ impl ScriptLog {
         );
     }
 
-    /// Logs the end of a command when its owner waits for it. The owner has its error output.
+    /// Wraps a command so that its exit is logged when awaited. The caller keeps the stderr.
     pub(super) fn follow(self, command: RunningCommand) -> RunningCommand {
         let end = command.end;
         let logged_end = async move {
@@ -110,7 +117,7 @@ impl ScriptLog {
 }
 
 fn error_lines(stderr: &str) -> String {
-    last_lines(stderr, ERROR_LINES).join("\n")
+    last_lines(stderr, MAX_ERROR_LINES).join("\n")
 }
 
 /// Lists steps with their numbers, a line for each.
@@ -140,7 +147,7 @@ pub(super) fn describe_script(script: &str) -> String {
     let count = if script.contains("<<") {
         0
     } else {
-        let from_end = lines.iter().rev().take(COMMAND_LINES);
+        let from_end = lines.iter().rev().take(MAX_COMMANDS);
         from_end.take_while(|line| is_plain_command(line)).count()
     };
 
@@ -160,7 +167,10 @@ fn is_plain_command(line: &str) -> bool {
     let quotes = line.replace(r"'\''", "").matches('\'').count();
     let ends_text_of_several_lines = quotes % 2 == 1;
 
-    !sets_variable && !ends_function && !ends_text_of_several_lines && line.len() <= COMMAND_LIMIT
+    !sets_variable
+        && !ends_function
+        && !ends_text_of_several_lines
+        && line.len() <= MAX_COMMAND_BYTES
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! A host with a shell: every request is one script on its standard input.
 //!
 //! 1. Every command runs under the host's `timeout`, so that it ends even if sdtd is gone.
-//! 2. A script answers in marked lines, such as `@sdtd 3 changed`. Other lines are no answer: a
-//!    login may print its own.
+//! 2. A script responds in marked lines, such as `@sdtd 3 changed`. Other lines are ignored, since
+//!    a login shell may print a banner.
 //! 3. A script prints its result itself, since sudo and `timeout` have exit codes of their own. So
-//!    a script that fails is no `Err`; one that gives no answer is.
+//!    a failed script is not an `Err`; a script that prints no result is.
 //! 4. Every script is in the debug log, without its payload (see `script_log`).
 
 use std::io;
@@ -32,19 +32,19 @@ use super::step_result::{HookResult, StepResult};
 use super::step_script::{AS_SERVICE, HostStatePaths, steps_script};
 use super::sudo::{self, AS_ROOT, SudoPassword};
 
-/// The longest that collecting facts may take. A small host under load has needed a quarter of it.
-const FACTS_WITHIN: Duration = Duration::from_secs(60);
-/// The longest that sudo may take to start a command. It needs 20 seconds if it can't resolve the
+/// The timeout for collecting facts. A small host under load has needed a quarter of this time.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for sudo to start a command. sudo needs 20 seconds if it can't resolve the
 /// host's name.
-const SUDO_WITHIN: Duration = Duration::from_secs(60);
-/// The longest that the syncs of a batch may take. They also flush what services have written.
-const SYNC_WITHIN: Duration = Duration::from_secs(120);
-/// How much longer than the host's own `timeout` an answer is waited for.
-const GRACE: Duration = Duration::from_secs(5);
+const SUDO_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time allowed for the syncs of a batch. They also flush what services have written.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long to wait for a response after the host's own `timeout` has expired.
+const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
 /// The beginning of the line in which a script reports its exit code.
-const EXIT: &str = "@sdtd-exit ";
+const EXIT_CODE_PREFIX: &str = "@sdtd-exit ";
 /// The exit code of `timeout` for a command that took too long.
-const TIMED_OUT: i32 = 124;
+pub const TIMED_OUT: i32 = 124;
 /// The exit code of `timeout` for a failure of its own.
 const TIMEOUT_FAILED: i32 = 125;
 
@@ -54,14 +54,14 @@ pub enum CommandChannel {
     Ssh(SshConnection),
     /// As processes of this machine.
     Local(LocalMachine),
-    /// Not at all: only its ports can be opened, over the network.
+    /// No commands can run: only the host's ports can be opened, over the network.
     PortsOnly(DirectNetwork),
 }
 
 /// How commands get root's privileges.
 #[derive(Clone)]
 pub enum PrivilegeMethod {
-    /// They don't, and run as the login user.
+    /// Commands run unprivileged, as the login user.
     No,
     /// By sudo, without a password.
     Sudo,
@@ -71,7 +71,7 @@ pub enum PrivilegeMethod {
 
 /// A host that runs shell scripts.
 pub struct ShellHost {
-    /// What the debug log calls the host.
+    /// The host's name in the debug log.
     pub name: String,
     /// How commands reach the host.
     pub channel: CommandChannel,
@@ -141,15 +141,15 @@ impl ShellHost {
         // The last line counts, since a login may print lines of its own first.
         let mut user = String::new();
         let ended = self
-            .run_lines(&log, sudo::PROBE, SUDO_WITHIN, &mut |line| {
+            .run_lines(&log, sudo::PROBE, SUDO_TIMEOUT, &mut |line| {
                 line.clone_into(&mut user)
             })
             .await?;
         log.ended(ended.code, &ended.stderr);
 
         match ended.code {
-            Some(TIMED_OUT) => Err(HostError::TimedOut(SUDO_WITHIN)),
-            _ if user.is_empty() => Err(self.no_answer_error(&ended)),
+            Some(TIMED_OUT) => Err(HostError::TimedOut(SUDO_TIMEOUT)),
+            _ if user.is_empty() => Err(self.no_response_error(&ended)),
             _ => Ok((ended, user)),
         }
     }
@@ -161,7 +161,7 @@ impl ShellHost {
     pub async fn become_root_with(&mut self, password: SudoPassword) -> Result<(), HostError> {
         debug!(host = %self.name, "trying a password for sudo");
         self.rights = PrivilegeMethod::Password(password);
-        self.run_script(":", SUDO_WITHIN, &mut |_| {}).await?;
+        self.run_script(":", SUDO_TIMEOUT, &mut |_| {}).await?;
         Ok(())
     }
 
@@ -181,10 +181,10 @@ impl ShellHost {
         );
         let log = ScriptLog::start(&self.name, "collect facts", &asked);
 
-        // The answer has the host's secrets before the mask knows them: never log it.
+        // The output has the host's secrets before the mask knows them: never log it.
         let mut answer = String::new();
         let ended = self
-            .run_lines(&log, &script, FACTS_WITHIN, &mut |line| {
+            .run_lines(&log, &script, FACTS_TIMEOUT, &mut |line| {
                 answer.push_str(line);
                 answer.push('\n');
             })
@@ -192,13 +192,13 @@ impl ShellHost {
         log.ended(ended.code, &ended.stderr);
 
         if answer.is_empty() {
-            return Err(self.no_answer_error(&ended));
+            return Err(self.no_response_error(&ended));
         }
         Ok(parse_facts(&answer)?)
     }
 
-    /// Makes a request that changes nothing. If it is the first on a connection of an earlier run,
-    /// which may have died since, it is repeated on a new one.
+    /// Makes a read-only request. A connection that was resumed from an earlier run may be dead, so
+    /// its first request is retried on a new connection.
     async fn retry_if_resumed<T, F>(&self, request: impl Fn() -> F) -> Result<T, HostError>
     where
         F: Future<Output = Result<T, HostError>>,
@@ -226,7 +226,7 @@ impl ShellHost {
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
         let script = steps_script(state_paths, first, steps);
-        let within = SYNC_WITHIN + steps.iter().map(step_timeout).sum::<Duration>();
+        let within = SYNC_TIMEOUT + steps.iter().map(step_timeout).sum::<Duration>();
         let log = ScriptLog::start(&self.name, "run steps", &describe_steps(first, steps));
 
         // A failure is reported after the script's end, when its error output is complete.
@@ -260,7 +260,7 @@ impl ShellHost {
 
         log.failed(ended.code, &ended.stderr);
         if answered == 0 {
-            return Err(self.no_answer_error(&ended));
+            return Err(self.no_response_error(&ended));
         }
         let cause = format!("after step {answered}: {}", ended.stderr);
         Err(HostError::Lost(cause))
@@ -313,7 +313,7 @@ impl ShellHost {
         let sent = upload.send_from(offset, &mut process.stdin, report).await;
         drop(process.stdin);
 
-        // The host's reason comes first: a full disk looks like a broken pipe from here.
+        // Prefer the host's error message: on this side, a full disk looks like a broken pipe.
         let stderr = read_all(process.stderr).await.map_err(connection_lost)?;
         match process.end.await? {
             Some(0) => sent.map_err(connection_lost),
@@ -322,7 +322,7 @@ impl ShellHost {
     }
 
     fn upload_error(&self, ended: &CommandEnd) -> HostError {
-        match self.no_answer_error(ended) {
+        match self.no_response_error(ended) {
             HostError::Lost(_) if !ended.stderr.trim().is_empty() && ended.code.is_some() => {
                 HostError::StorageFailed(last_lines(&ended.stderr, 3).join("; "))
             }
@@ -365,20 +365,20 @@ impl ShellHost {
 
         // Output without a final line break shares its line with the exit code.
         let last = lines.pop().unwrap_or_default();
-        let (unended, code) = last.rsplit_once("@sdtd ").unwrap_or_default();
-        if !unended.is_empty() {
-            lines.push(unended.to_owned());
+        let (partial_line, code) = last.rsplit_once("@sdtd ").unwrap_or_default();
+        if !partial_line.is_empty() {
+            lines.push(partial_line.to_owned());
         }
         let Ok(code) = code.parse::<i32>() else {
             log.failed(ended.code, &ended.stderr);
             return Err(match ended.code {
                 Some(TIMED_OUT) => HostError::TimedOut(within),
-                _ => self.no_answer_error(&ended),
+                _ => self.no_response_error(&ended),
             });
         };
         log.ended(Some(code), &ended.stderr);
 
-        // What a successful hook logs is not its answer.
+        // stderr is part of the result only on failure. Otherwise it is just the hook's log.
         if code != 0 {
             if let Some(answer) = lines.last() {
                 debug!(host = %self.name, %hook, %answer, "the hook does not hold");
@@ -401,7 +401,7 @@ impl ShellHost {
 
         let mut response = None;
         let ended = self
-            .run_lines(&log, &script, FACTS_WITHIN, &mut |line| {
+            .run_lines(&log, &script, FACTS_TIMEOUT, &mut |line| {
                 if response.is_none() {
                     response = parse_response(line);
                 }
@@ -409,7 +409,7 @@ impl ShellHost {
             .await?;
         log.ended(ended.code, &ended.stderr);
 
-        response.ok_or_else(|| self.no_answer_error(&ended))
+        response.ok_or_else(|| self.no_response_error(&ended))
     }
 
     /// Runs a script that must not call `exit`, and passes on each line of its output. Returns its
@@ -425,18 +425,18 @@ impl ShellHost {
         line: &mut (dyn FnMut(&str) + Send),
     ) -> Result<Option<i32>, HostError> {
         let log = ScriptLog::start(&self.name, "run commands", &describe_script(script));
-        let script = format!("{script}\necho \"{EXIT}$?\"\n");
+        let script = format!("{script}\necho \"{EXIT_CODE_PREFIX}$?\"\n");
 
         let mut code = None;
         let ended = self
             .run_lines(&log, &script, within, &mut |text| {
-                let Some((unended, number)) = text.rsplit_once(EXIT) else {
+                let Some((partial_line, number)) = text.rsplit_once(EXIT_CODE_PREFIX) else {
                     line(text);
                     return;
                 };
                 // Output without a final line break shares its line with the exit code.
-                if !unended.is_empty() {
-                    line(unended);
+                if !partial_line.is_empty() {
+                    line(partial_line);
                 }
                 code = number.parse().ok();
             })
@@ -444,7 +444,7 @@ impl ShellHost {
 
         if code.is_none() && ended.code != Some(TIMED_OUT) {
             log.failed(ended.code, &ended.stderr);
-            return Err(self.no_answer_error(&ended));
+            return Err(self.no_response_error(&ended));
         }
         let code = code.or(ended.code);
         log.ended(code, &ended.stderr);
@@ -513,7 +513,7 @@ impl ShellHost {
 
         let mut output = Vec::new();
         let ended = self
-            .run_lines(&log, &script, FACTS_WITHIN, &mut |line| {
+            .run_lines(&log, &script, FACTS_TIMEOUT, &mut |line| {
                 output.push(line.to_owned())
             })
             .await?;
@@ -544,10 +544,13 @@ impl ShellHost {
         within: Duration,
         line: &mut (dyn FnMut(&str) + Send),
     ) -> Result<CommandEnd, HostError> {
-        tokio::time::timeout(within + GRACE, self.run_to_end(script, within, line))
-            .await
-            .unwrap_or(Err(HostError::TimedOut(within)))
-            .inspect_err(|error| log.broke_off(error))
+        tokio::time::timeout(
+            within + TIMEOUT_GRACE,
+            self.run_to_end(script, within, line),
+        )
+        .await
+        .unwrap_or(Err(HostError::TimedOut(within)))
+        .inspect_err(|error| log.broke_off(error))
     }
 
     async fn run_to_end(
@@ -564,9 +567,9 @@ impl ShellHost {
             end,
         } = self.spawn_command(&self.rights, "sh -s", within).await?;
 
-        // All three streams at once, or a full pipe would block the script.
+        // Serve all three streams concurrently, or a full pipe would block the script.
         let write = async {
-            // A script that ends early closes its input: that is no failure of its own.
+            // A script that exits early closes its stdin, so a failed write is not an error.
             let _ = stdin.write_all(script.as_bytes()).await;
             let _ = stdin.shutdown().await;
             drop(stdin);
@@ -575,7 +578,7 @@ impl ShellHost {
         read.map_err(connection_lost)?;
 
         let code = match end.await? {
-            // `timeout -k` of the Rust coreutils 0.0.30 says so when the time is up.
+            // `timeout -k` of the Rust coreutils 0.0.30 exits with 125 instead of 124 on a timeout.
             Some(TIMEOUT_FAILED) if began.elapsed() >= within => Some(TIMED_OUT),
             code => code,
         };
@@ -610,14 +613,14 @@ impl ShellHost {
         let PrivilegeMethod::Password(password) = rights else {
             return Ok(process);
         };
-        tokio::time::timeout(SUDO_WITHIN, password.answer_prompt(process))
+        tokio::time::timeout(SUDO_TIMEOUT, password.answer_prompt(process))
             .await
-            .unwrap_or(Err(HostError::TimedOut(SUDO_WITHIN)))
+            .unwrap_or(Err(HostError::TimedOut(SUDO_TIMEOUT)))
     }
 
-    /// Explains why a command gave no answer. Only its error output tells a refusal of sudo from a
-    /// lost connection.
-    fn no_answer_error(&self, ended: &CommandEnd) -> HostError {
+    /// Classifies a command that printed no result. Only its stderr distinguishes a refusal by sudo
+    /// from a lost connection.
+    fn no_response_error(&self, ended: &CommandEnd) -> HostError {
         let message = ended.stderr.trim().replace('\n', "; ");
         let uses_sudo = !matches!(self.rights, PrivilegeMethod::No);
         let sounds_like_sudo = ["sudo", "password", "try again"]
@@ -631,7 +634,7 @@ impl ShellHost {
     }
 }
 
-/// Parses `@sdtd NUMBER STATUS`, the answer of `step` in `steps.sh`.
+/// Parses `@sdtd NUMBER STATUS`, the status line of `step` in `steps.sh`.
 fn parse_step_line(line: &str) -> Option<(usize, &str)> {
     let mut fields = line.strip_prefix("@sdtd ")?.split(' ');
     let number = fields.next()?.parse().ok()?;
@@ -664,7 +667,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn old_output_does_not_hide_new_lines_of_the_log() {
+    async fn old_stdout_lines_do_not_hide_new_log_lines() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name).display().to_string();
         let (old, new) = ("2001-01-31 12:00:00 old", "2999-01-31 12:00:00 new");
@@ -711,7 +714,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_hook_is_no_lost_connection() {
+    async fn slow_hook_is_a_timeout_and_not_a_lost_connection() {
         let test = sdtd_testkit::ShellTest::new(&["sh"]);
         test.write_program("slow", "sleep 20");
         let member: InstanceView = serde_json::from_value(serde_json::json!({

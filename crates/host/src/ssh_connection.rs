@@ -3,7 +3,7 @@
 //! 1. The inventory's options come first, and the user's ssh configuration has the rest.
 //! 2. All commands and tunnels of a host are channels of one ssh master process.
 //! 3. A connection that was idle is tested before its next use, and replaced if it is dead. A
-//!    command is never repeated here: only its caller knows whether that is safe.
+//!    command is never retried here: only its caller knows whether that is safe.
 
 use std::fmt::Write as _;
 use std::io;
@@ -25,21 +25,21 @@ use super::persistent_connections::{PersistentConnections, SocketNameClaim};
 use super::port_tunnel::{IdleMasterClient, PortTunnel, has_host_answered};
 use super::running_command::RunningCommand;
 
-/// The most commands at once on a connection. sshd allows ten; two are left for those that another
-/// run may add.
-const CHANNELS: usize = 8;
+/// The maximum number of concurrent commands on a connection. sshd allows ten (`MaxSessions`); two
+/// are reserved for another run.
+const MAX_CHANNELS: usize = 8;
 /// How long a connection outlives a run that was killed. A living run keeps its connections open.
-const IDLE: Duration = Duration::from_mins(1);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 /// The shortest time that a persistent connection outlives a run: the next client must be able to
 /// reach it.
-const SHORTEST_IDLE: Duration = Duration::from_secs(2);
+const MIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The idle time after which a connection is tested before its next use.
 /// This machine may have slept or changed its network, and ssh notices that only later.
-const TEST_AFTER: Duration = Duration::from_secs(30);
-/// The longest that such a test may take.
-const TEST_WITHIN: Duration = Duration::from_secs(5);
-/// How long a host that could not be reached again counts as unreachable, before another attempt.
-const RETRY_AFTER: Duration = Duration::from_secs(30);
+const MAX_UNTESTED_IDLE: Duration = Duration::from_secs(30);
+/// The timeout for testing an idle connection.
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long requests fail fast after a failed reconnect, before the next attempt is made.
+const RECONNECT_BACKOFF: Duration = Duration::from_secs(30);
 
 /// The SSH options of a host from the inventory; the rest comes from the user's ssh configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub struct SshOptions {
     pub config: Option<PathBuf>,
     /// Whether the key of an unknown host is accepted and saved.
     pub accept_new: bool,
-    /// The key exchange methods, as `KexAlgorithms` of ssh takes them.
+    /// The key exchange methods, in the format of ssh's `KexAlgorithms`.
     pub kex: Option<String>,
     /// How long the connection stays open for the next run; with `None` it ends with this one.
     pub persist: Option<Duration>,
@@ -112,7 +112,7 @@ impl SshMaster {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        let answer = tokio::time::timeout(TEST_WITHIN, command.status()).await;
+        let answer = tokio::time::timeout(LIVENESS_TIMEOUT, command.status()).await;
         matches!(answer, Ok(Ok(_)))
     }
 }
@@ -120,16 +120,16 @@ impl SshMaster {
 /// An SSH connection to a host. If it was lost while idle, the next request replaces it.
 pub struct SshConnection {
     master: RwLock<Arc<SshMaster>>,
-    /// When the host last answered, by the wall clock, which goes on while this machine sleeps.
-    answered: std::sync::Mutex<SystemTime>,
+    /// When the host last responded. This is wall-clock time, which advances during suspend.
+    last_response: std::sync::Mutex<SystemTime>,
     /// When reconnecting last failed, and why. Locked by whoever tests the connection.
     unreachable: Box<Mutex<Option<(SystemTime, HostError)>>>,
     options: Box<SshOptions>,
     channels: Arc<Semaphore>,
     directory: PathBuf,
-    /// The name under which it stays open for later runs, if it does.
+    /// The name under which a persistent connection stays open for later runs.
     claim: Option<SocketNameClaim>,
-    /// Whether an earlier run made it, and it is not known yet whether the host still answers.
+    /// Whether the connection was resumed from an earlier run, and has not been used yet.
     resumed: AtomicBool,
 }
 
@@ -163,18 +163,18 @@ impl SshConnection {
 
         Ok(Self {
             master: RwLock::new(Arc::new(SshMaster::hold_open(session).await?)),
-            answered: std::sync::Mutex::new(SystemTime::now()),
+            last_response: std::sync::Mutex::new(SystemTime::now()),
             unreachable: Box::default(),
             options: Box::new(options.clone()),
-            channels: Arc::new(Semaphore::new(CHANNELS)),
+            channels: Arc::new(Semaphore::new(MAX_CHANNELS)),
             directory: sockets.run.to_owned(),
             claim,
             resumed,
         })
     }
 
-    /// Whether the connection is that of an earlier run, and may be dead. Only the first call says
-    /// so.
+    /// Whether the connection was resumed from an earlier run, and so may be dead. Only the first
+    /// call can return true.
     pub(super) fn take_resumed_flag(&self) -> bool {
         self.resumed.swap(false, Ordering::Relaxed)
     }
@@ -189,7 +189,7 @@ impl SshConnection {
         let master = Arc::new(SshMaster::hold_open(session).await?);
         let old = std::mem::replace(&mut *self.master.write().await, master);
         drop(old);
-        self.note_answer();
+        self.note_response();
         Ok(())
     }
 
@@ -205,7 +205,7 @@ impl SshConnection {
         }
     }
 
-    /// Returns an ssh master that works, and reconnects for that if it must.
+    /// Returns a working ssh master, and reconnects if necessary.
     async fn usable_master(&self) -> Result<Arc<SshMaster>, HostError> {
         let master = self.current_master().await;
         if master.client.is_open() && !self.was_idle() {
@@ -216,13 +216,13 @@ impl SshConnection {
         let mut unreachable = self.unreachable.lock().await;
         let master = self.current_master().await;
         if master.client.is_open() && (!self.was_idle() || master.can_run_commands().await) {
-            self.note_answer();
+            self.note_response();
             return Ok(master);
         }
 
-        // Otherwise each request to a host that is off would wait for an attempt of its own.
+        // Fail fast, or each request to a host that is down would wait for its own connect timeout.
         if let Some((when, error)) = &*unreachable
-            && when.elapsed().is_ok_and(|since| since < RETRY_AFTER)
+            && when.elapsed().is_ok_and(|since| since < RECONNECT_BACKOFF)
         {
             return Err(error.clone());
         }
@@ -241,14 +241,22 @@ impl SshConnection {
     }
 
     fn was_idle(&self) -> bool {
-        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_response = self
+            .last_response
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         // If the clock was set back, the idle time is unknown: test the connection.
-        answered.elapsed().map_or(true, |since| since > TEST_AFTER)
+        last_response
+            .elapsed()
+            .map_or(true, |since| since > MAX_UNTESTED_IDLE)
     }
 
-    fn note_answer(&self) {
-        let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        *answered = SystemTime::now();
+    fn note_response(&self) {
+        let mut last_response = self
+            .last_response
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *last_response = SystemTime::now();
     }
 
     /// Runs the user's ssh, which asks on the terminal about an unknown host key. Returns whether
@@ -275,7 +283,7 @@ impl SshConnection {
         Ok(status.success())
     }
 
-    /// Starts a command in the host's login shell. Waits while [`CHANNELS`] others run.
+    /// Starts a command in the host's login shell. Waits while [`MAX_CHANNELS`] others run.
     pub(super) async fn spawn_command(&self, command: &str) -> Result<RunningCommand, HostError> {
         let permit = Arc::clone(&self.channels)
             .acquire_owned()
@@ -291,7 +299,7 @@ impl SshConnection {
             .spawn()
             .await
             .map_err(|error| HostError::Lost(join_causes(&error)))?;
-        self.note_answer();
+        self.note_response();
 
         let (Some(stdin), Some(stdout), Some(stderr)) = (
             child.stdin().take(),
@@ -311,7 +319,7 @@ impl SshConnection {
                 drop(permit);
                 match status {
                     Ok(status) => Ok(status.code()),
-                    // The crate reads 127 as "no such command".
+                    // The `openssh` crate turns the exit code 127 into a "command not found" error.
                     Err(openssh::Error::Remote(_)) => Ok(Some(127)),
                     Err(error) => Err(HostError::Lost(join_causes(&error))),
                 }
@@ -328,7 +336,7 @@ impl SshConnection {
         let master = self.usable_master().await.map_err(io::Error::other)?;
         let tunnel = PortTunnel::open(master.session.control_socket(), address, port).await;
         if has_host_answered(&tunnel) {
-            self.note_answer();
+            self.note_response();
         }
         Ok(Box::pin(tunnel?))
     }
@@ -377,8 +385,8 @@ async fn open_session(
     } else {
         KnownHosts::Strict
     };
-    let idle = claim.and(options.persist).unwrap_or(IDLE);
-    let idle = idle.max(SHORTEST_IDLE);
+    let idle = claim.and(options.persist).unwrap_or(IDLE_TIMEOUT);
+    let idle = idle.max(MIN_IDLE_TIMEOUT);
     let idle_seconds = usize::try_from(idle.as_secs())
         .ok()
         .and_then(NonZeroUsize::new)
@@ -461,7 +469,7 @@ fn join_causes(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// ssh has one exit code for all failures, so only its words tell them apart.
+/// ssh has one exit code for all failures, so only its error message distinguishes them.
 fn classify_error(options: &SshOptions, error: &openssh::Error) -> HostError {
     let text = join_causes(error).replace("\r\n", "\n");
     // ssh frames its warnings with lines of `@`.

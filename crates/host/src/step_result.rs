@@ -1,11 +1,11 @@
 //! The results of steps and hook scripts on a host.
 
-/// The result of a step on a host. One that did not succeed has the last lines of the error output.
+/// The result of a step on a host. The failure variants contain the last lines of stderr.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StepResult {
-    /// It changed something.
+    /// The step changed the host.
     Changed,
-    /// It found everything as it should be.
+    /// The host was already in the desired state.
     Ok,
     /// The host is no longer as it was when the plan was made.
     Stale(Vec<String>),
@@ -13,15 +13,15 @@ pub enum StepResult {
     Resend(Vec<String>),
     /// The host can't download a package of its distribution; this machine must upload it.
     PackageUnavailable(Vec<String>),
-    /// It failed for another reason.
+    /// The step failed for another reason.
     Failed(Vec<String>),
 }
 
 /// The exit code and output of an instance's hook script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HookResult {
-    /// Its exit code; none if it was killed.
+    /// The hook's exit code; `None` if a signal killed it.
     pub code: Option<i32>,
-    /// Its output; if it failed, also the last lines of its error output.
+    /// The hook's stdout; after a failure, followed by the last lines of its stderr.
     pub lines: Vec<String>,
 }

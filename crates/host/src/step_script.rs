@@ -1,4 +1,4 @@
-//! Steps as one POSIX `sh` script. What the script does is in `steps.sh`; here are only its calls.
+//! Renders steps as one POSIX `sh` script. `steps.sh` has the logic; this module writes the calls.
 //!
 //! A script has these parts, in order:
 //!
@@ -15,8 +15,9 @@ use std::fmt::Write as _;
 use sdtd_facts::{FOLDER_FUNCTIONS, is_garbled};
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::format::shell::quote;
-use sdtd_plan_model::marked_block::{marked_block_begin_line, marked_block_end_line};
-use sdtd_plan_model::{FolderClaim, Step, UnitChange};
+use sdtd_plan_model::{
+    FolderClaim, Step, UnitChange, marked_block_begin_line, marked_block_end_line,
+};
 
 /// The shell functions that maintain a host's ledger. They expect sdtd's folder in `$state`.
 pub(super) const LEDGER: &str = concat!(include_str!("sync.sh"), include_str!("ledger.sh"));
@@ -77,7 +78,8 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
         }
     }
 
-    // All of it is read before any of it runs: nothing that runs can eat the rest of the script.
+    // The script arrives on stdin. With `main`, the shell reads all of it before any step runs, so
+    // no command can consume the rest of the script.
     let _ = write!(text, "main() {{\n{calls}}}\nmain </dev/null\n");
     text
 }
@@ -119,7 +121,7 @@ pub fn sync_groups(steps: &[Step]) -> Vec<&[Step]> {
 /// Returns the user or the path that a step creates or replaces.
 fn created_name(step: &Step) -> Option<&str> {
     match step {
-        // A new ledger would replace the one that has the claims of its group.
+        // Writing a new ledger would discard the claims that were written ahead for the group.
         Step::File { path, .. } if path.ends_with("/ledger") => None,
         Step::User { name } => Some(name),
         Step::Dir { path, .. }
@@ -139,7 +141,7 @@ fn write_claims_ahead(group: &[Step], calls: &mut String) {
         let function = match step {
             Step::User { .. } => "add_user_claim".to_owned(),
             Step::Dir { claim, .. } => match claim {
-                // Its entry has the owner and the mode that the step finds.
+                // The step writes this claim itself, with the owner and mode that it finds.
                 FolderClaim::Borrowed => continue,
                 _ => format!("add_path_claims {}", claim_argument(*claim)),
             },
@@ -271,7 +273,7 @@ fn step_call(
         }
         Step::Unit { unit, to, within } => {
             format!(
-                "unit {} {} {within}",
+                "change_unit {} {} {within}",
                 unit_change_argument(*to),
                 quote(unit)
             )
@@ -304,7 +306,7 @@ fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     let function = write_text_function(functions, n, after);
     let sum_before = match before {
         None => "-".to_owned(),
-        // Its bytes are not known exactly.
+        // The exact bytes of a garbled file are unknown, so it has no checksum.
         Some(text) if is_garbled(text) => "any".to_owned(),
         Some(text) => sha256_hex(text),
     };
@@ -353,7 +355,7 @@ fn quote_owner(owner: &Option<String>) -> String {
     quote(owner.as_deref().unwrap_or_default())
 }
 
-/// Returns the word that `make_dir` in `steps.sh` takes.
+/// Returns the `kind` argument of `make_dir` in `steps.sh`.
 fn claim_argument(claim: FolderClaim) -> &'static str {
     match claim {
         FolderClaim::Folder => "folder",
@@ -392,8 +394,8 @@ fn write_env_function(functions: &mut String, n: usize, env: &BTreeMap<String, S
     format!("env_{n}")
 }
 
-/// Appends a shell function that writes tool scripts and links into a package's folder, and returns the
-/// function's name. With `private` it first makes the folder owner-only.
+/// Appends a shell function that writes tool scripts and links into a package's folder, and returns
+/// the function's name. With `private` it first makes the folder owner-only.
 fn write_tools_function(
     functions: &mut String,
     n: usize,
@@ -411,14 +413,14 @@ fn write_tools_function(
         let (end, body) = here_document(text);
         let _ = writeln!(
             functions,
-            "tool \"$1\"/{} <<'{end}' || return 1\n{body}{end}",
+            "add_tool \"$1\"/{} <<'{end}' || return 1\n{body}{end}",
             quote(path)
         );
     }
     for (path, target) in links {
         let _ = writeln!(
             functions,
-            "tool_link \"$1\"/{} {} || return 1",
+            "add_tool_link \"$1\"/{} {} || return 1",
             quote(path),
             quote(target)
         );

@@ -29,10 +29,10 @@ pub(super) const PROBE: &str =
 const PROMPT: &str = "@sdtd-password";
 /// The line with which a command says that sudo has started it.
 const STARTED: &str = "@sdtd-root";
-/// Words by which sudo says that the password is right, but the user may not become root.
+/// Phrases with which sudo reports that the password is right, but the user may not become root.
 const DENIALS: [&str; 3] = ["sudoers", "not allowed", "can't do that"];
-/// The most bytes that a login and sudo may print before that.
-const PREAMBLE_LIMIT: usize = 1 << 20;
+/// The maximum number of bytes that the login shell and sudo may print before [`STARTED`].
+const MAX_PREAMBLE_BYTES: usize = 1 << 20;
 
 /// The password of a host's login user. It has no `Debug`, so that nothing prints it by mistake.
 #[derive(Clone)]
@@ -90,8 +90,8 @@ impl SudoPassword {
         let mut errors = Vec::new();
         let mut has_answered = false;
 
-        // Byte by byte, since what follows the marks is the command's own output.
-        while output.len() + errors.len() < PREAMBLE_LIMIT {
+        // Read byte by byte, since the command's own output directly follows the markers.
+        while output.len() + errors.len() < MAX_PREAMBLE_BYTES {
             tokio::select! {
                 Ok(byte) = stdout.read_u8() => output.push(byte),
                 Ok(byte) = stderr.read_u8() => errors.push(byte),
@@ -131,12 +131,12 @@ impl SudoPassword {
         // sudo-rs prints text of its own after the prompt.
         let message = stderr.trim_start_matches("] Password:").trim();
         if code != Some(1) || message.is_empty() {
-            // This is not sudo's answer: the host may be shutting down.
+            // This is not a refusal by sudo: the host may be shutting down.
             return HostError::Lost(format!("exit {}: {message}", code.unwrap_or(-1)));
         }
 
-        // sudo may end after one wrong password, in many words. In doubt it was wrong, so that no
-        // other host gets it.
+        // sudo may exit after one wrong password, with varying messages. When in doubt, treat the
+        // password as wrong, so that it is not tried on other hosts.
         if has_answered && !DENIALS.iter().any(|words| message.contains(words)) {
             return self.note_refusal();
         }
@@ -153,7 +153,7 @@ impl SudoPassword {
 
 /// Whether the error output of `sudo -n`, in English, says that it needs a password.
 pub(super) fn asks_for_password(stderr: &str) -> bool {
-    // The words of sudo, those of sudo-rs, and those of sudo-rs with `pam_faillock`.
+    // The messages of sudo, of sudo-rs, and of sudo-rs with `pam_faillock`.
     [
         "password is required",
         "authentication is required",
@@ -171,7 +171,7 @@ mod tests {
     use crate::LocalMachine;
     use crate::interactive_script::{GO, READER};
 
-    /// Asks as sudo does, and notes each attempt.
+    /// A fake sudo that prompts for the password, and logs each attempt.
     const ASKING_SUDO: &str = r#"prompt=$4; shift 5; unset SSH_CONNECTION
         for try in 1 2 3; do
           printf 'a lecture\n%s' "$prompt" >&2; IFS= read -r typed || exit 1
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sudo_that_is_killed_has_not_refused_the_password() {
+    async fn killed_sudo_does_not_count_as_a_wrong_password() {
         let test = ShellTest::new(&["sh"]);
         let password = SudoPassword::new("pi", " open sesame");
         let killed = "printf %s \"$4\" >&2; read -r _; kill $$";
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_user_who_may_not_use_sudo_is_told_so() {
+    async fn user_missing_from_sudoers_is_reported() {
         let sudo =
             "printf %s \"$4\" >&2; read -r _; echo 'pi is not in the sudoers file.' >&2; exit 1";
         let password = SudoPassword::new("pi", "right");

@@ -7,7 +7,7 @@ unsynced=''
 
 sync_later() { unsynced=$unsynced$1$nl; } # directory
 
-# Flushes the file systems of these directories, each once. A missing directory stands for its nearest ancestor.
+# Flushes each file system of these directories once. For a missing directory, its nearest existing ancestor is used.
 sync_file_systems() ( # directory...
   for directory; do
     while [ ! -d "$directory/" ]; do

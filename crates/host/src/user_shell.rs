@@ -18,7 +18,7 @@ use super::shell_host::{PrivilegeMethod, ShellHost};
 use super::step_script::AS_SERVICE;
 
 const FUNCTIONS: &str = include_str!("user_shell.sh");
-/// Every command on a host has a time limit.
+/// The timeout of a session. It is practically unlimited, but every command on a host needs one.
 const MAX_LIFETIME: Duration = Duration::from_hours(365 * 24);
 /// How long the host keeps a session without a request or a heartbeat.
 const MAX_SILENCE: Duration = Duration::from_mins(2);
@@ -26,9 +26,9 @@ const MAX_SILENCE: Duration = Duration::from_mins(2);
 /// The size of a terminal, in characters.
 #[derive(Debug, Clone, Copy)]
 pub struct WindowSize {
-    /// Its lines.
+    /// The number of rows.
     pub rows: u16,
-    /// Its columns.
+    /// The number of columns.
     pub columns: u16,
 }
 
@@ -46,7 +46,7 @@ pub struct ShellRequest<'a> {
     pub user: Option<&'a str>,
     /// The directories that the service's user can't write to, separated by colons.
     pub read_only: &'a str,
-    /// The size of its terminal; `None` for plain streams.
+    /// The size of the session's terminal; `None` for plain streams.
     pub window: Option<WindowSize>,
 }
 
@@ -116,7 +116,7 @@ impl ShellHost {
     }
 }
 
-/// Drops what a login has printed before a marker, and returns the rest of the marker's line.
+/// Skips any login banner before a marker, and returns the rest of the marker's line.
 async fn skip_to_marker(
     mut command: RunningCommand,
     marker: &str,

@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 # The two scripts of a user's shell; see user_shell.rs. Both set `folder`, the session's temporary directory.
 
-# Sends a signal to the session's processes, and fails if there are none. Unlike a process group, the variable also finds
-# those that have detached themselves.
+# Sends a signal to the session's processes, and fails if there are none. The processes are found by their environment
+# variable SDTD_SHELL, because daemonized ones have left the process group.
 signal_session() { # SIGNAL
   pids=$(grep -lzxF "SDTD_SHELL=$folder" /proc/[0-9]*/environ 2>/dev/null | cut -d/ -f3)
   [ -n "$pids" ] || return 1
@@ -23,7 +23,7 @@ close_session() {
   rm -rf "$folder"
 }
 
-# Creates the directory, and serves requests until its input ends or stays silent.
+# Creates the session's directory, and serves control requests until stdin is closed or the heartbeat times out.
 control_session() { # MAX_SILENCE_SECONDS
   folder=$(mktemp -d /tmp/sdtd-shell.XXXXXXXXXX) || exit
   trap close_session EXIT
@@ -52,7 +52,7 @@ run_session() { # AS_SERVICE_FUNCTION USER SCRIPT SIZE
 
   if [ -z "$4" ]; then
     echo @sdtd-started
-    # Only the script gets standard error: a shell would report there which signal has ended it.
+    # Only the user's script gets stderr: the wrapping shells would print there which signal has killed the script.
     exec 3>&2 2>/dev/null
     echo "$start setsid -w sh -c 'exec sh \$0 2>&3 3>&-' $folder/home/.session" >>"$folder/start"
     sh "$folder/start"
@@ -65,7 +65,7 @@ run_session() { # AS_SERVICE_FUNCTION USER SCRIPT SIZE
     script -qefc "exec sh $folder/start" /dev/null
   fi
   code=$?
-  # A process in the background would keep the output open.
+  # Kill background processes, which would keep stdout open.
   close_session
   exit $code
 }

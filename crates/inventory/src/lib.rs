@@ -1,5 +1,5 @@
-//! The inventory: what the user wants, read with positions so that every finding points at its
-//! line.
+//! The inventory: the desired state of a cluster, parsed with positions so that every finding
+//! points at its line.
 //!
 //! [`load_inventory`] turns a file into a [`Cluster`], or into *all* its [`Findings`] at once.
 //! Nothing here touches a host. Each folder uses only those above it:

@@ -1,12 +1,12 @@
-//! From a file to a checked cluster.
+//! Loads an inventory file into a validated cluster.
 //!
 //! 1. The text is parsed as YAML, and its variables are replaced.
 //! 2. Apps become services, so that the later steps need no special case for them.
 //! 3. Each part is read by itself: hosts, services, connectors, topics, jobs, security.
 //! 4. The rules between the parts are checked.
 //!
-//! Only a text that is not YAML, or not a map, ends this early. After any other error the reading
-//! goes on, so that the user sees all findings at once.
+//! Only input that is not YAML, or not a map, aborts loading. Any other error is recorded and
+//! loading continues, so that the user sees all findings in one run.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,13 +33,13 @@ use crate::yaml::variables::{self, InventoryVariables, ReferencePolicy};
 /// A checked inventory: the cluster that it describes, its warnings and its text.
 #[derive(Debug, Clone)]
 pub struct LoadedInventory {
-    /// The cluster that it describes.
+    /// The cluster that the inventory describes.
     pub cluster: Cluster,
-    /// Findings that are no errors.
+    /// The findings that are only warnings.
     pub warnings: Findings,
     /// The file's text.
     pub text: String,
-    /// The file.
+    /// The path of the inventory file.
     pub path: PathBuf,
 }
 
@@ -49,12 +49,12 @@ pub enum InventoryError {
     /// The file could not be read.
     #[error("{}: {source}{}", path.display(), help_for_read_error(path, source))]
     Read {
-        /// The file.
+        /// The path of the inventory file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// It has errors.
+    /// The inventory has validation errors.
     #[error("{0}")]
     Findings(Findings),
 }
@@ -69,7 +69,7 @@ fn help_for_read_error(path: &Path, error: &std::io::Error) -> &'static str {
     }
 }
 
-/// Reads and checks an inventory file. If `text` is given, it stands for the file's content.
+/// Reads and validates an inventory file. If `text` is given, it replaces the file's content.
 ///
 /// # Errors
 /// [`InventoryError::Read`] if the file can't be read; [`InventoryError::Findings`], with the
@@ -116,7 +116,7 @@ pub fn load_inventory(
     }
 }
 
-/// Joins findings with the text whose lines they will show. The secrets of apps are starred out.
+/// Attaches the inventory's text to findings, for source snippets. The secrets of apps are masked.
 fn findings_to_show(path: &Path, text: &str, findings: Vec<Finding>) -> Findings {
     if findings.is_empty() {
         return Findings::new(path, text, findings);
@@ -154,11 +154,11 @@ fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
 
 /// Checks an inventory's text, and returns the cluster with its warnings.
 ///
-/// It reads the local files that the inventory names. Before the cluster is planned, its apps must
+/// Local files that the inventory names are read too. Before the cluster is planned, its apps must
 /// be added to the catalog with `Catalog::add_apps`.
 ///
 /// # Errors
-/// When anything is an error: all findings, errors and warnings.
+/// All findings, including warnings, if at least one of them is an error.
 pub fn check_inventory(
     text: &str,
     context: &ReadContext<'_>,
@@ -228,7 +228,7 @@ fn substitute_in_sections(
     };
     for section in sections {
         let references = match section.key.as_str() {
-            // It only holds anchors. Their values are checked where an alias uses them.
+            // `x` only holds anchors. Their values are checked where an alias uses them.
             "x" => continue,
             "connectors" => ReferencePolicy::Keep,
             "jobs" => {
@@ -245,8 +245,8 @@ fn substitute_in_sections(
     }
 }
 
-/// Checks the rules in the security phase that has the most ports open, then leaves the
-/// cluster in the phase in which a new one starts.
+/// Checks the rules in the security phase that has the most ports open, then resets the phase to
+/// the initial phase of a new cluster.
 fn check_rules_with_all_ports(
     cluster: &mut Cluster,
     root: &YamlNode,
@@ -320,15 +320,15 @@ fn read_cluster(
     })
 }
 
-/// A prefix is short, since it precedes the names of system users, which have 32 characters at
-/// most.
+/// Reads `prefix`. It must be short because it is prepended to system user names, which are limited
+/// to 32 characters.
 fn read_prefix(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<ClusterName> {
-    const LONGEST: usize = 12;
+    const MAX_PREFIX_LENGTH: usize = 12;
 
     let entry = root.entry("prefix")?;
     let text = reader.read_text(&entry.node, "`prefix`")?;
     let prefix = text.parse::<ClusterName>().ok();
-    let prefix = prefix.filter(|prefix| prefix.as_str().len() <= LONGEST);
+    let prefix = prefix.filter(|prefix| prefix.as_str().len() <= MAX_PREFIX_LENGTH);
     if prefix.is_none() {
         let cause = format!("{} is not a valid prefix", describe_value(&entry.node));
         let help = "use 1 to 12 lower-case letters, digits and inner dashes, beginning with a letter, such as `test`";

@@ -1,5 +1,5 @@
-//! Tests over files: the sample inventories, and `tests/fixtures/`, where each bad inventory has the findings
-//! that it must give.
+//! Tests against files: the sample inventories, and `tests/fixtures/`, where each inventory has a
+//! snapshot of its expected findings or cluster.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -41,26 +41,26 @@ fn env() -> InventoryVariables {
 }
 
 #[test]
-fn sample_inventories_load_and_are_warned_of_what_they_say_themselves() {
+fn sample_inventories_load_with_only_expected_warnings() {
     for path in files("inventories") {
         let loaded = load_inventory(&path, None, &catalog(), &env())
             .unwrap_or_else(|error| panic!("{error}"));
-        // A folder that several boards mount is nobody's but the user's to name.
-        let told = loaded.warnings.to_string();
-        let known = path.ends_with("sdtd.yaml") && told.matches("warning").count() == 1;
-        let known = known && told.contains("each server has its own notes");
-        assert!(told.is_empty() || known, "{told}");
+        // One warning is expected: only the user can name a directory that all hosts share.
+        let warnings = loaded.warnings.to_string();
+        let known = path.ends_with("sdtd.yaml") && warnings.matches("warning").count() == 1;
+        let known = known && warnings.contains("each server has its own notes");
+        assert!(warnings.is_empty() || known, "{warnings}");
     }
 }
 
-/// The catalog, with the services of the tests.
-fn wider() -> Catalog {
+/// Loads the built-in catalog plus the services of the test fixtures.
+fn fixture_catalog() -> Catalog {
     Catalog::load(&[root().join("crates/inventory/tests/fixtures/templates")])
         .expect("good descriptors")
 }
 
-/// Compares with the file beside the inventory.
-fn golden(folder: &str, path: &Path, shown: &str) {
+/// Compares `shown` with the snapshot next to the inventory at `path`.
+fn assert_golden(folder: &str, path: &Path, shown: &str) {
     let mut settings = insta::Settings::clone_current();
     settings.set_snapshot_path(root().join(folder));
     settings.set_prepend_module_to_snapshot(false);
@@ -73,7 +73,7 @@ fn golden(folder: &str, path: &Path, shown: &str) {
     settings.bind(|| insta::assert_snapshot!(name, shown));
 }
 
-/// The file's findings or cluster, with the path cut to its name.
+/// Loads an inventory. In findings, the path is shortened to the file name.
 fn outcome(path: &Path, catalog: &Catalog) -> Result<LoadedInventory, Findings> {
     load_inventory(path, None, catalog, &env()).map_err(|error| match error {
         InventoryError::Findings(mut findings) => {
@@ -85,8 +85,8 @@ fn outcome(path: &Path, catalog: &Catalog) -> Result<LoadedInventory, Findings> 
 }
 
 #[test]
-fn bad_inventories_have_the_findings_beside_them() {
-    let catalog = wider();
+fn bad_inventories_match_their_snapshots() {
+    let catalog = fixture_catalog();
     for path in files("crates/inventory/tests/fixtures/bad") {
         let findings = outcome(&path, &catalog).expect_err(&path.display().to_string());
         for finding in &findings.findings {
@@ -104,7 +104,7 @@ fn bad_inventories_have_the_findings_beside_them() {
             );
         }
         assert!(!findings.to_string().contains("s3cret"), "{findings}");
-        golden(
+        assert_golden(
             "crates/inventory/tests/fixtures/bad",
             &path,
             &findings.to_string(),
@@ -113,8 +113,8 @@ fn bad_inventories_have_the_findings_beside_them() {
 }
 
 #[test]
-fn good_inventories_become_the_clusters_beside_them() {
-    let catalog = wider();
+fn good_inventories_match_their_snapshots() {
+    let catalog = fixture_catalog();
     for path in files("crates/inventory/tests/fixtures/good") {
         let loaded = outcome(&path, &catalog).unwrap_or_else(|findings| panic!("{findings}"));
         assert!(loaded.warnings.is_empty(), "{}", loaded.warnings);
@@ -123,7 +123,7 @@ fn good_inventories_become_the_clusters_beside_them() {
             .join("crates/inventory/tests/fixtures")
             .display()
             .to_string();
-        golden(
+        assert_golden(
             "crates/inventory/tests/fixtures/good",
             &path,
             &shown.replace(&here, "<tests>"),
@@ -131,7 +131,7 @@ fn good_inventories_become_the_clusters_beside_them() {
     }
 }
 
-const PIECES: [&str; 24] = [
+const YAML_FRAGMENTS: [&str; 24] = [
     "{",
     "}",
     "[",
@@ -174,7 +174,7 @@ fn mutated(text: &str) -> impl Strategy<Value = String> {
                     chars.splice(put..put, copy);
                 }
                 2 => chars.swap(at, 0),
-                _ => drop(chars.splice(at..at, choice.get(&PIECES).chars())),
+                _ => drop(chars.splice(at..at, choice.get(&YAML_FRAGMENTS).chars())),
             }
             if chars.is_empty() {
                 chars.push('x');
@@ -186,8 +186,8 @@ fn mutated(text: &str) -> impl Strategy<Value = String> {
 
 #[test]
 #[ignore = "slow"]
-fn any_text_gives_a_cluster_or_findings_with_a_place() {
-    let (catalog, env) = (wider(), env());
+fn mutated_inventory_yields_cluster_or_findings_with_valid_spans() {
+    let (catalog, env) = (fixture_catalog(), env());
     let context = ReadContext {
         catalog: &catalog,
         variables: &env,
@@ -230,14 +230,15 @@ fn any_text_gives_a_cluster_or_findings_with_a_place() {
     );
 }
 
-/// Returns the CPU time of this thread, which other programs on the machine don't change.
+/// Returns this thread's CPU time, which unlike wall time does not depend on the machine's load.
 fn thread_cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("a Linux kernel");
     let nanos = stat.split(' ').next().and_then(|n| n.parse().ok());
     Duration::from_nanos(nanos.expect("a number"))
 }
 
-/// Returns texts that are huge, deeply nested or full of aliases; their length is proportional to `scale`.
+/// Returns inputs that are huge, deeply nested or full of aliases. Their length is proportional to
+/// `scale`.
 fn hostile_inventories(scale: usize) -> [String; 9] {
     let hosts: String = (0..125 * scale)
         .map(|n| format!("  h{n}: h{n}.local\n"))
@@ -267,7 +268,7 @@ fn measure_check(text: &str, context: &ReadContext) -> Duration {
 #[test]
 #[ignore = "slow"]
 fn checking_a_hostile_inventory_takes_linear_time() {
-    let (catalog, env) = (wider(), env());
+    let (catalog, env) = (fixture_catalog(), env());
     let context = ReadContext {
         catalog: &catalog,
         variables: &env,
@@ -276,7 +277,8 @@ fn checking_a_hostile_inventory_takes_linear_time() {
     for (short, long) in hostile_inventories(1).iter().zip(hostile_inventories(16)) {
         let short_time = measure_check(short, &context);
         let long_time = measure_check(&long, &context);
-        // Linear work takes 16 times as long, quadratic work 256 times. The kernel counts CPU time in ticks of up to 10 ms.
+        // Linear work takes 16 times as long, quadratic work 256 times. The kernel counts CPU time
+        // in ticks of up to 10 ms.
         let limit = (short_time + Duration::from_millis(20)) * 64;
         assert!(
             long_time < limit,
@@ -287,7 +289,7 @@ fn checking_a_hostile_inventory_takes_linear_time() {
 }
 
 #[test]
-fn a_missing_file_says_what_to_do() {
+fn missing_file_error_suggests_init() {
     let error = load_inventory(
         Path::new("/nowhere/inventory.yaml"),
         None,
@@ -331,9 +333,9 @@ fn yaml_errors_do_not_show_the_secrets_of_apps() {
 }
 
 #[test]
-fn findings_are_data_too() {
+fn findings_serialize_to_json() {
     let path = root().join("crates/inventory/tests/fixtures/bad/even-quorum.yaml");
-    let findings = outcome(&path, &wider()).expect_err("a bad inventory");
+    let findings = outcome(&path, &fixture_catalog()).expect_err("a bad inventory");
     let json = serde_json::to_value(&findings).expect("findings are data");
     assert_eq!(json["findings"][0]["severity"], "error");
     assert_eq!(json["findings"][0]["span"]["line"], 3);

@@ -4,19 +4,18 @@ use async_trait::async_trait;
 
 use sdtd_driver::{ChangeExecutor, ChangeProgress, DriverRequest};
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::{LeaderElection, TopicChange};
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{LeaderElection, ResourceChange, ServiceChange, TopicChange};
 
 use crate::admin::MIN_ISR;
 use crate::driver::KafkaDriver;
 use crate::kraft::{features, voters};
-use crate::members::{REGISTERED, brokers_of, client_of_service, node_ids};
+use crate::members::{REGISTRATION_TIMEOUT, brokers_of, client_of_service, node_ids};
 use crate::replicas::{reassignment, unclean_election};
 use crate::wire::{BrokerError, Result};
 use crate::{dynamic_config, topics, users};
 
-/// The advice after the failure of a change that can be continued.
-const AGAIN: &str = "run the same command again: it continues where it stopped";
+/// The help text after the failure of a resumable change.
+const RESUME_HELP: &str = "run the same command again: it continues where it stopped";
 
 #[async_trait]
 impl ChangeExecutor for KafkaDriver {
@@ -53,7 +52,7 @@ impl ChangeExecutor for KafkaDriver {
     }
 }
 
-/// A change of the replication factor is refused here: `apply_change` makes it.
+/// Applies any change but that of a replication factor, which `apply_change` handles itself.
 async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Result<()> {
     let client = client_of_service(request);
     match change {
@@ -108,9 +107,9 @@ fn change_problem(change: &ResourceChange, error: &BrokerError) -> Problem {
 fn help_after_failure(change: &ServiceChange) -> Option<&'static str> {
     match change {
         ServiceChange::Replicas(_) | ServiceChange::Voter(_) | ServiceChange::BrokerSettings(_) => {
-            Some(AGAIN)
+            Some(RESUME_HELP)
         }
-        ServiceChange::FeatureLevels(_) => Some(features::BLOCKED),
+        ServiceChange::FeatureLevels(_) => Some(features::UPGRADE_BLOCKED_HELP),
         ServiceChange::Topic(_)
         | ServiceChange::Login(..)
         | ServiceChange::Monitor(..)
@@ -127,7 +126,7 @@ async fn wait_for_all_brokers(request: DriverRequest<'_>) -> Result<()> {
 
     let describe_timeout = || "not all brokers are registered".to_owned();
     client
-        .poll_until_found(REGISTERED, describe_timeout, || async {
+        .poll_until_found(REGISTRATION_TIMEOUT, describe_timeout, || async {
             let metadata = client.fetch_metadata().await?;
             let has_all = ids.iter().all(|id| metadata.broker(*id).is_some());
             Ok(has_all.then_some(()))

@@ -3,9 +3,9 @@
 //! A listener of the brokers that advertises `localhost` would need no proxy. But its ports on the
 //! client's machine would be fixed at deploy time, and adding it would restart every broker.
 //!
-//! 1. Requests pass unchanged. The proxy only notes those whose response may have addresses.
+//! 1. Requests pass unchanged. The proxy only tracks those whose response may contain addresses.
 //! 2. All other responses are streamed without being decoded.
-//! 3. ApiVersions offers no version of such a request that the proxy can't decode.
+//! 3. `ApiVersions` responses advertise only the versions of these APIs that the proxy can decode.
 
 use std::collections::VecDeque;
 use std::io;
@@ -31,16 +31,18 @@ use crate::driver::KafkaDriver;
 use crate::wire::response_body::decode_response;
 
 /// The largest frame that is read into memory: the default of `socket.request.max.bytes`. The first
-/// bytes of HTTP and of TLS announce more.
+/// bytes of HTTP or TLS, read as a frame length, exceed it.
 const MAX_FRAME_BYTES: u32 = 100 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
-/// From the next version on, Fetch responses can name a new leader's address (KIP-951). Clients do
-/// as well without, and the largest responses then need no decoding.
+/// The highest Fetch version that the proxy advertises. Later responses can carry a new leader's
+/// address (KIP-951). Clients work without that hint, and the largest responses then need no
+/// decoding.
 const MAX_FETCH_VERSION: i16 = 15;
-/// The same hint in Produce responses. Those versions must stay: transactions need them (KIP-890).
+/// The first Produce version whose responses can carry a new leader's address. These versions can't
+/// be hidden, since transactions need them (KIP-890).
 const MIN_PRODUCE_VERSION_WITH_ADDRESSES: i16 = 10;
-/// The requests whose responses are decoded, each with the last version that can be.
-const REWRITTEN: [(ApiKey, i16); 7] = [
+/// The APIs whose responses are rewritten, each with the highest version that the proxy can decode.
+const REWRITTEN_APIS: [(ApiKey, i16); 7] = [
     (ApiKey::ApiVersions, ApiVersionsResponse::VERSIONS.max),
     (ApiKey::Metadata, MetadataResponse::VERSIONS.max),
     (
@@ -168,7 +170,7 @@ fn inspect_request(mut request: Bytes) -> Option<PendingRequest> {
     let key = i16::from_be_bytes(*request.first_chunk()?);
     let version = i16::from_be_bytes(*request.get(2..)?.first_chunk()?);
     let correlation_id = i32::from_be_bytes(*request.get(4..)?.first_chunk()?);
-    let (key, max_version) = REWRITTEN
+    let (key, max_version) = REWRITTEN_APIS
         .into_iter()
         .find(|(known, _)| *known as i16 == key)?;
 
@@ -231,14 +233,14 @@ fn rewrite_response(
 }
 
 fn limit_versions(response: Bytes, version: i16) -> io::Result<Bytes> {
-    // This error comes in the format of version 0, and the client then asks again.
+    // `UNSUPPORTED_VERSION` is encoded in version 0, and the client then retries.
     let unsupported = ResponseError::UnsupportedVersion.code().to_be_bytes();
     if response.get(4..6) == Some(&unsupported) {
         return Ok(response);
     }
 
     edit_response(response, version, |body: &mut ApiVersionsResponse| {
-        for (key, max_version) in REWRITTEN
+        for (key, max_version) in REWRITTEN_APIS
             .into_iter()
             .chain([(ApiKey::Fetch, MAX_FETCH_VERSION)])
         {
@@ -277,7 +279,7 @@ fn localize(
     host: &mut StrBytes,
     port: &mut i32,
 ) -> io::Result<()> {
-    // A response with an error has -1 for both.
+    // In a response with an error, both the node ID and the port are -1.
     let (Ok(id), Ok(advertised_port)) = (u32::try_from(id.0), u16::try_from(*port)) else {
         return Ok(());
     };

@@ -1,5 +1,4 @@
-//! Which brokers can be reached straight from this machine, as a user's client would, without a
-//! forward.
+//! Connects to brokers directly from this machine, without an SSH tunnel, as a user's client would.
 
 use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -14,9 +13,9 @@ use crate::members::client_endpoint;
 use crate::wire::BrokerEndpoint;
 
 /// How long to wait for a connection.
-const DIRECT: Duration = Duration::from_millis(700);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// Connects to brokers straight from this machine.
+/// Connects to brokers directly from this machine, without an SSH tunnel.
 pub(crate) struct DirectDialer;
 
 #[async_trait::async_trait]
@@ -46,7 +45,7 @@ fn accepts_connection(endpoint: &BrokerEndpoint) -> bool {
         .to_socket_addrs()
         .inspect_err(|error| debug!(%endpoint, %error, "could not resolve a broker's name"));
     addresses.into_iter().flatten().any(|address| {
-        TcpStream::connect_timeout(&address, DIRECT)
+        TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)
             .inspect_err(|error| debug!(%address, %error, "could not reach a broker directly"))
             .is_ok()
     })

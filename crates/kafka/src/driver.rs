@@ -1,4 +1,4 @@
-//! Everything that sdtd's Kafka driver can do. Each capability is implemented where its line says.
+//! The capabilities of sdtd's Kafka driver. Each method's comment names the implementing file.
 
 use sdtd_driver::drill::LoadTest;
 use sdtd_driver::messaging::Messaging;
@@ -9,7 +9,7 @@ use sdtd_driver::{
 
 /// The driver for Kafka. It has no state: each request says which cluster it is for.
 ///
-/// It answers probes in `health_probe.rs` and makes changes in `change_executor.rs`.
+/// Probes are implemented in `health_probe.rs`, and changes in `change_executor.rs`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KafkaDriver;
 

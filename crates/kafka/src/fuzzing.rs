@@ -1,4 +1,4 @@
-//! The ways into this crate's parsers for the targets in `fuzz/`.
+//! Entry points into this crate's parsers for the targets in `fuzz/`.
 
 use bytes::{BufMut as _, Bytes};
 use kafka_protocol::messages::{
@@ -35,8 +35,8 @@ pub fn decode_response(input: &[u8]) {
     }
 }
 
-/// Reads a batch from its first offset and its fields after the checksum. No fuzzer would guess
-/// the length and the checksum between them.
+/// Builds a record batch from a base offset and the fields after the CRC, and parses it. The length
+/// and the CRC are computed here, since no fuzzer would guess them.
 pub fn read_record_batch(input: &[u8]) {
     let Some((offset, checked)) = input.split_at_checked(8) else {
         return;

@@ -1,6 +1,6 @@
-//! The probes that descriptors name, such as `driver: kafka/in-sync`, and who answers each.
+//! Dispatches the probes that descriptors name, such as `driver: kafka/in-sync`.
 //!
-//! An error is always `NotYet`, never `Broken`: a broker that does not answer may be starting.
+//! An error is always `NotYet`, never `Broken`: a broker that does not respond may be starting.
 
 use async_trait::async_trait;
 
@@ -11,7 +11,7 @@ use crate::driver::KafkaDriver;
 use crate::health::{gates, outside_address};
 use crate::kraft::{controllers, voters};
 use crate::members::{
-    client_of_service, expected_broker_ids, is_broker, member_id, missing_number,
+    client_of_service, expected_broker_ids, is_broker, member_id, missing_node_id,
 };
 use crate::replicas::reassignment;
 use crate::verify::round_trip;
@@ -89,7 +89,7 @@ async fn probe_is_registered(
     request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let metadata = client.fetch_metadata().await?;
     Ok(match metadata.broker(id) {
@@ -104,7 +104,7 @@ async fn probe_is_registered(
 /// Answers with the member's role and ID, such as `controller, broker 1` or `voter 4`.
 async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let serves = request.member.is_some_and(is_broker);
     if serves && client.fetch_metadata().await?.broker(id).is_none() {

@@ -14,19 +14,19 @@
 //! | folder | contains |
 //! |---|---|
 //! | `wire` | connections and their pool, errors, the debug log of requests |
-//! | `admin` | [`KafkaClient`]: which broker is asked, and one method for each request |
-//! | `kraft` | the controllers: their health, their votes, feature levels |
+//! | `admin` | [`KafkaClient`]: routing to brokers, and one method for each request |
+//! | `kraft` | the controllers: their health, the voter set, feature levels |
 //! | `health` | the gates before and after the restart of a broker |
-//! | `replicas` | where replicas belong, moving them there, elections |
-//! | `topics` | topics as the inventory wants them |
-//! | `dynamic_config` | settings that change while a broker runs |
-//! | `users` | logins and their permissions |
+//! | `replicas` | replica assignment, reassignment, leader elections |
+//! | `topics` | reconciling topics with the inventory |
+//! | `dynamic_config` | dynamic broker configs |
+//! | `users` | SCRAM credentials and ACLs |
 //! | `messaging` | a producer, a consumer, consumer groups |
 //! | `verify` | a message written to each broker and read back |
 //! | `drill` | a load, and the proof that it lost nothing |
 //!
 //! `members.rs` turns the engine's view of the cluster into node IDs, addresses and clients for all
-//! of them. Every change is safe to apply twice. Nothing here restarts a broker, or decides to.
+//! these folders. Every change is idempotent. Nothing here restarts a broker, or decides to.
 //!
 //! All exports but the driver are for tests and benchmarks.
 
@@ -36,8 +36,8 @@ mod client_proxy;
 mod cluster_id;
 mod direct_access;
 mod drill;
-pub mod driver;
-pub mod dynamic_config;
+mod driver;
+mod dynamic_config;
 #[doc(hidden)]
 pub mod fuzzing;
 mod health;
@@ -56,6 +56,8 @@ pub use admin::{
     BrokerMetadata, ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, KafkaClient,
     NewTopic, PartitionMetadata, TopicMetadata,
 };
+pub use driver::KafkaDriver;
+pub use dynamic_config::{BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes};
 pub use replicas::assignment;
 pub use wire::{BrokerEndpoint, BrokerError, BrokerRefusal};
 

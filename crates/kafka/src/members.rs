@@ -1,4 +1,4 @@
-//! The members of a Kafka service as requests name them, and clients that ask them.
+//! Maps the members of a Kafka service in a `DriverRequest` to node IDs, endpoints and clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,16 +10,14 @@ use sdtd_plan_model::InstanceView;
 use crate::admin::KafkaClient;
 use crate::wire::{BrokerEndpoint, BrokerError};
 
-/// The time limit of one request.
-pub(super) const REQUEST: Duration = Duration::from_secs(10);
 /// How long to wait until running brokers are registered.
-pub(super) const REGISTERED: Duration = Duration::from_secs(60);
+pub(super) const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The name of the brokers' port for clients.
 pub(super) const CLIENT: &str = "client";
 /// How many partitions are listed in one line.
-pub(super) const NAMED: usize = 3;
-/// How many partitions are listed if each of them may be lost.
-pub(super) const LISTED: usize = 50;
+pub(super) const MAX_LISTED_PARTITIONS: usize = 3;
+/// How many partitions are listed in a message about possible data loss.
+pub(super) const MAX_LISTED_AT_RISK: usize = 50;
 
 /// Creates a client that has all brokers of the request's service as bootstrap servers.
 #[must_use]
@@ -45,21 +43,18 @@ pub(super) fn client_of_member(driver_request: DriverRequest<'_>) -> KafkaClient
     client_of_brokers(driver_request, driver_request.member.into_iter())
 }
 
-/// Creates a client with these brokers as bootstrap servers, a 10 s time limit, and sdtd's
-/// certificate if it has one.
+/// Creates a client with these brokers as bootstrap servers, and sdtd's certificate if it has one.
 pub(super) fn client_of_brokers<'a>(
     driver_request: DriverRequest<'_>,
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> KafkaClient {
     let bootstrap = brokers.filter_map(client_endpoint).collect();
-    // If sdtd has no certificate, the dialer says why.
+    // If sdtd has no certificate, the dialer reports the cause.
     let identity = driver_request.credentials.identity().unwrap_or_default();
-    KafkaClient::new(Arc::clone(driver_request.dialer), bootstrap)
-        .with_timeout(REQUEST * driver_request.dialer.patience())
-        .with_identity(identity.cloned())
+    KafkaClient::new(Arc::clone(driver_request.dialer), bootstrap).with_identity(identity.cloned())
 }
 
-/// Returns the address at which sdtd asks a broker; `None` if the instance is no broker.
+/// Returns a broker's client endpoint; `None` if the instance is no broker.
 pub(super) fn client_endpoint(member: &InstanceView) -> Option<BrokerEndpoint> {
     let port = member.port_for_probes(CLIENT)?;
     Some(BrokerEndpoint::new(&member.address, port))
@@ -87,7 +82,7 @@ pub(super) fn member_id(driver_request: DriverRequest<'_>) -> Option<i32> {
 }
 
 /// Returns the answer of a probe for a member without a node ID, which is `Broken`.
-pub(super) fn missing_number() -> ProbeAnswer {
+pub(super) fn missing_node_id() -> ProbeAnswer {
     ProbeAnswer::Broken("it has no node id".to_owned())
 }
 

@@ -1,10 +1,9 @@
-//! Changes that this driver proposes: they become part of a plan, and come back to it when they are
-//! to be made.
+//! Builds the changes that this driver proposes. They become part of a plan, whose executor passes
+//! them back to the driver.
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::DriverRequest;
-use sdtd_plan_model::service_change::ReplicaChange;
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{ReplicaChange, ResourceChange, ServiceChange};
 
 /// Creates a change for the plan, which this driver will apply later. `text` describes it to the
 /// user.

@@ -1,7 +1,6 @@
 //! Reads this machine's clock, for times that are recorded or shown.
 //!
-//! The clock can be set, so a time limit takes an `Instant` instead. A clock before 1970 reads as
-//! 0.
+//! The wall clock can jump, so timeouts use an `Instant` instead. A time before 1970 reads as 0.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,5 +1,5 @@
-//! Topics, connectors, charts and jobs as the inventory asks for them. Plans and drivers pass them
-//! on.
+//! The desired state of topics, connectors, charts and jobs, shared by the inventory, plans and
+//! drivers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -11,8 +11,8 @@ use crate::id::{JobName, LoginName, ServiceName};
 /// The keys of settings, by the name of their topic.
 pub type TopicKeys = BTreeMap<String, BTreeSet<String>>;
 
-/// Among [`TopicKeys`], this stands for the settings that a topic only needs while it has few
-/// replicas. The driver knows which those are.
+/// A placeholder in [`TopicKeys`] for the settings that a topic only needs at a low replication
+/// factor. The driver knows which settings these are.
 pub const FEW_REPLICAS_KEY: &str = "(few replicas)";
 
 /// The number of partitions and replicas that a topic should have, and its settings.
@@ -29,27 +29,27 @@ pub struct DesiredTopic {
 /// A plugin with its settings, which a service runs to carry data into or out of topics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredConnector {
-    /// The service that runs it.
+    /// The service that runs the connector.
     pub service: ServiceName,
-    /// All its settings, by upstream key. They have no secrets: a secret or a reference stands
-    /// there as `${sdtd:NAME}`, which the service's instances replace.
+    /// The connector's settings, by upstream key. They contain no secrets: each secret or reference
+    /// is a `${sdtd:NAME}` placeholder, which the service's instances resolve.
     pub config: BTreeMap<String, String>,
 }
 
 /// A chart of a number in the JSON messages of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ChartSpec {
-    /// Its title; empty for one that was put together on a page.
+    /// The chart's title; empty for an ad hoc chart that was created on a dashboard page.
     pub title: String,
     /// The topic.
     pub topic: String,
     /// The field with the number. Dots separate nested fields.
     pub value: String,
-    /// The field for each of whose values a line is drawn; empty for a single line.
+    /// The field to group by, with one line per value; empty for a single line.
     pub by: String,
     /// The conditions that a message must meet, each as `FIELD=VALUE`.
     pub conditions: Vec<String>,
-    /// The seconds that it shows.
+    /// The time window that the chart shows, in seconds.
     pub window_s: u64,
 }
 
@@ -63,53 +63,56 @@ impl ChartSpec {
 /// A user's program that a service keeps running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredJob {
-    /// The service that runs it.
+    /// The service that runs the job.
     pub engine: ServiceName,
-    /// Its file on this machine.
+    /// The job's program file on this machine.
     pub file: PathBuf,
-    /// The files of its folder on this machine, by their paths in the folder.
+    /// The local files of the job's folder, by their paths in the folder.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub folder_files: BTreeMap<String, PathBuf>,
-    /// For those of its secrets that are the password of a login under `users:`, that login.
+    /// The job's secret variables that hold the password of a login under `users:`, with that
+    /// login.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub logins: BTreeMap<String, LoginName>,
-    /// The seconds that it may take from its submission to its first checkpoint.
+    /// The maximum time from the job's submission to its first checkpoint, in seconds.
     pub ready_within: u64,
-    /// Its program and settings.
+    /// The job's program and settings.
     pub definition: JobDefinition,
 }
 
 /// What a job runs, and how. A change of any field upgrades the job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobDefinition {
-    /// The extension of its file, such as `sql`.
+    /// The extension of the job's file, such as `sql`.
     pub kind: String,
-    /// The SHA-256 of its file.
+    /// The SHA-256 of the job's file.
     pub sha256: String,
-    /// The folder that has its file; `None` if the job is that file alone.
+    /// The folder that contains the job's file; `None` for a single-file job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<JobFolder>,
-    /// The name of the package with its further jars, which each host of its engine has.
+    /// The name of the package with the job's extra jars, installed on each host of its engine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jar_package: Option<ServiceName>,
-    /// The name of the package with its Python requirements, without the suffix for a host's Python.
+    /// The name of the package with the job's Python requirements, without the suffix for a host's
+    /// Python version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wheel_package: Option<ServiceName>,
-    /// Its environment variables, with their references not yet replaced.
+    /// The job's environment variables, with references still unresolved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// The names of its secret environment variables. Only the engine's hosts have their values.
+    /// The names of the job's secret environment variables. Only the engine's hosts have the
+    /// values.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub secrets: BTreeSet<String>,
-    /// A salted digest of those values; empty without secrets. The planner sets it, since the hosts
-    /// keep the generated ones.
+    /// A salted digest of the secret values; empty without secrets. The planner sets it, since
+    /// generated secrets are stored on the hosts.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub secrets_digest: String,
     /// The main class of a jar; `None` if the jar's manifest names it.
     pub class: Option<String>,
     /// The arguments of the program.
     pub args: Vec<String>,
-    /// The number of its tasks that run at once.
+    /// The number of the job's tasks that run concurrently.
     pub parallelism: u16,
     /// Upstream keys for this job.
     pub config: BTreeMap<String, String>,
@@ -144,9 +147,9 @@ impl JobDefinition {
 /// The folder of a job that consists of several files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobFolder {
-    /// A SHA-256 over the paths and contents of its files.
+    /// A SHA-256 over the paths and contents of the folder's files.
     pub sha256: String,
-    /// The path of the job's file in it.
+    /// The path of the job's program file within the folder.
     pub entry: String,
 }
 

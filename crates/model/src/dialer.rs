@@ -1,4 +1,4 @@
-//! A byte stream to a port of a host, whatever carries it.
+//! A byte stream to a port of a host, independent of the transport.
 
 use std::io;
 use std::pin::Pin;
@@ -14,8 +14,8 @@ pub type BoxedStream = Pin<Box<dyn ByteStream>>;
 
 /// Opens streams to the addresses that the cluster's services advertise.
 ///
-/// Over SSH this is a forward through the host's own connection, so brokers behind NAT or with
-/// inner addresses are reached as well.
+/// Over SSH this is a port forward through the host's own connection, so brokers behind NAT or with
+/// private addresses are reachable too.
 #[async_trait::async_trait]
 pub trait Dialer: Send + Sync {
     /// Opens a stream to `port` of `host`, which is a name or address as services advertise it.
@@ -29,7 +29,7 @@ pub trait Dialer: Send + Sync {
         false
     }
 
-    /// Returns the factor by which clients multiply their usual time limits on these streams.
+    /// Returns the factor by which clients multiply their usual timeouts on these streams.
     fn patience(&self) -> u32 {
         1
     }

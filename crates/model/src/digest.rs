@@ -1,4 +1,4 @@
-//! SHA-256 of texts, bytes as hexadecimal digits, and identifiers made of texts.
+//! SHA-256 digests, hex encoding, and identifiers derived from text.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -21,7 +21,7 @@ pub fn sha256_hex(text: &str) -> String {
 pub fn uuid_from_text(text: &str) -> String {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&Sha256::digest(text.as_bytes())[..16]);
-    // So it never begins with `-`, which a command line would take for an option.
+    // Clear the top bit, so that the ID never begins with `-` and is not mistaken for an option.
     bytes[0] &= 0x7f;
     URL_SAFE_NO_PAD.encode(bytes)
 }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identifiers_are_of_their_text_and_fit_a_command_line() {
+    fn derived_uuid_is_deterministic_and_has_no_leading_dash() {
         assert_eq!(uuid_from_text("a"), uuid_from_text("a"));
         assert_ne!(uuid_from_text("a"), uuid_from_text("b"));
         for n in 0..1000 {

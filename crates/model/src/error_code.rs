@@ -1,9 +1,9 @@
-//! The codes of problems: one table, of which the enum, the texts and `docs/reference/errors.md`
-//! are made.
+//! Error codes: one table, from which the enum, the explanations and `docs/reference/errors.md` are
+//! generated.
 //!
-//! A code never changes its meaning, so that scripts can rely on it. To add one, add an entry to
-//! the table with the next number of its area. To remove one, move its text to [`RETIRED`]: numbers
-//! are not used again.
+//! A code never changes its meaning, so that scripts can rely on it. To add a code, add an entry to
+//! the table with the next number of its area. To remove a code, move its text to [`RETIRED`]:
+//! numbers are never reused.
 
 use std::fmt;
 use std::str::FromStr;
@@ -51,9 +51,9 @@ pub struct ErrorExplanation {
     pub text: &'static str,
     /// The problem in one line.
     pub title: &'static str,
-    /// Why it happens.
+    /// Why the problem occurs.
     pub cause: &'static str,
-    /// What to do about it.
+    /// How to fix the problem.
     pub remedy: &'static str,
 }
 
@@ -1119,7 +1119,7 @@ impl Serialize for ErrorCode {
     }
 }
 
-/// Reads a code from a log or a saved plan. One that this version does not know becomes `None`.
+/// Deserializes a code from a log or a saved plan. A code unknown to this version becomes `None`.
 pub(crate) fn deserialize_known_code<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<ErrorCode>, D::Error> {
@@ -1150,7 +1150,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_used_once_and_never_skipped() {
+    fn code_numbers_are_unique_and_contiguous() {
         let numbers = numbers_by_area();
         for (area, mut numbers) in numbers.clone() {
             numbers.sort_unstable();
@@ -1163,7 +1163,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_are_parsed_in_any_case() {
+    fn codes_are_parsed_case_insensitively() {
         for code in ErrorCode::ALL {
             assert_eq!(code.as_str().parse(), Ok(*code));
             assert_eq!(code.as_str().to_lowercase().parse(), Ok(*code));

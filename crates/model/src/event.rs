@@ -1,15 +1,14 @@
 //! The events of a run: everything that the executor and the reporters share.
 //!
 //! Events are data: the same stream feeds the terminal, plain lines, JSON lines and the run's log
-//! on disk, and an old run's screen is made again from its log. Nothing secret is ever put into an
-//! event.
+//! on disk, and an old run's output is replayed from its log. Events never contain secrets.
 
 use serde::{Deserialize, Serialize};
 
 use crate::error_code::{ErrorCode, deserialize_known_code};
 use crate::id::{HostName, InstanceId, ServiceName};
 
-/// The version of the event format; it grows when a field changes its meaning.
+/// The version of the event format. Increment it when a field changes its meaning.
 pub const SCHEMA: u32 = 1;
 
 /// An event of a run, with the time since the run began.
@@ -46,18 +45,18 @@ pub enum EventKind {
         /// The phase's name.
         name: String,
     },
-    /// A host answered with its facts.
+    /// A host's facts were collected.
     HostFacts {
         /// The host.
         host: HostName,
-        /// One line for people: system, architecture, memory.
+        /// A one-line summary for users: operating system, architecture, memory.
         summary: String,
     },
-    /// A host could not be reached or refused.
+    /// A host could not be reached, or refused access.
     HostFailed {
         /// The host.
         host: HostName,
-        /// Why.
+        /// The cause of the failure.
         error: Problem,
     },
     /// A package is being fetched or assembled on this machine.
@@ -68,34 +67,34 @@ pub enum EventKind {
         doing: String,
         /// Bytes done.
         done: u64,
-        /// Bytes in all, where known.
+        /// The total number of bytes, if known.
         total: Option<u64>,
     },
     /// A package is ready on this machine.
     PackageReady {
         /// Name and version.
         package: String,
-        /// Where it came from.
+        /// A description of the package's source.
         origin: String,
-        /// Its size in bytes.
+        /// The package's size in bytes.
         size: u64,
     },
     /// The plan is made.
     Planned {
-        /// The plan as people read it, line by line, secrets masked.
+        /// The plan as text for users, with secrets masked.
         text: String,
         /// How many steps change something.
         steps: usize,
-        /// How many things were looked at and need nothing.
+        /// The number of items that were checked and need no change.
         unchanged: usize,
     },
     /// A wave of the plan begins.
     WaveStarted {
         /// The wave's title.
         wave: String,
-        /// How many batches it has.
+        /// The number of batches in the wave.
         batches: usize,
-        /// The titles of the waves that it waited for.
+        /// The titles of the waves that this wave depends on.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         needs: Vec<String>,
     },
@@ -103,7 +102,7 @@ pub enum EventKind {
     WaveFinished {
         /// The wave's title.
         wave: String,
-        /// How it ended.
+        /// The wave's outcome.
         outcome: Outcome,
     },
     /// A batch of steps begins on a host.
@@ -112,7 +111,7 @@ pub enum EventKind {
         wave: String,
         /// The host.
         host: HostName,
-        /// How many steps.
+        /// The number of steps in the batch.
         steps: usize,
     },
     /// A step ended (steps of a batch run in order).
@@ -123,22 +122,22 @@ pub enum EventKind {
         host: HostName,
         /// The step as one line.
         step: String,
-        /// How it ended.
+        /// The step's outcome.
         outcome: Outcome,
-        /// How long it took in milliseconds.
+        /// The step's duration in milliseconds.
         took_ms: u64,
     },
-    /// Bytes on their way to a host; may be dropped when the reader is slow.
+    /// The progress of an upload to a host; may be dropped when the reader is slow.
     Transfer {
         /// The host.
         host: HostName,
-        /// What is sent.
+        /// A description of what is uploaded.
         what: String,
         /// Bytes sent.
         done: u64,
-        /// Bytes in all.
+        /// The total number of bytes.
         total: u64,
-        /// The host that passes it on; none: this machine sends it.
+        /// The host that relays the upload; `None` if this machine sends it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<HostName>,
     },
@@ -149,41 +148,41 @@ pub enum EventKind {
         /// Compressed bytes so far.
         done: u64,
     },
-    /// A gate or a readiness check is waited for; repeated while it lasts.
+    /// The run is waiting for a gate or a readiness check; repeated while the wait lasts.
     Waiting {
         /// The wave's title.
         wave: String,
-        /// Whom it concerns.
+        /// The subject of the gate or check, such as an instance.
         who: String,
-        /// What is waited for and why it does not hold yet.
+        /// The awaited condition, and why it does not hold yet.
         why: String,
     },
     /// A check of `verify`.
     Checked {
-        /// Whom it concerns: an instance, a host or a service.
+        /// The subject of the check: an instance, a host or a service.
         who: String,
         /// What was checked.
         what: String,
-        /// How it ended.
+        /// The check's outcome.
         outcome: Outcome,
     },
-    /// A warning that stops nothing.
+    /// A warning, which does not stop the run.
     Warning {
-        /// What kind of problem; none in logs of earlier versions.
+        /// The error code; `None` in logs of earlier versions.
         #[serde(
             default,
             deserialize_with = "deserialize_known_code",
             skip_serializing_if = "Option::is_none"
         )]
         code: Option<ErrorCode>,
-        /// What.
+        /// The warning's message.
         text: String,
         /// What to do.
         help: Option<String>,
     },
     /// A line of information.
     Note {
-        /// What.
+        /// The note's text.
         text: String,
     },
     /// The run ended.
@@ -208,20 +207,20 @@ impl EventKind {
 pub enum Outcome {
     /// Something was changed.
     Changed,
-    /// It holds, nothing had to be done.
+    /// The desired state already held, so nothing was changed.
     Ok {
-        /// More to say, such as a measured value.
+        /// Additional detail, such as a measured value.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         detail: Option<String>,
     },
-    /// It failed.
+    /// The step, batch, wave or check failed.
     Failed {
-        /// Why.
+        /// The cause of the failure.
         error: Problem,
     },
-    /// It was not tried.
+    /// The step, batch, wave or check was not attempted.
     Skipped {
-        /// Why not.
+        /// The reason for skipping it.
         reason: String,
     },
 }
@@ -243,7 +242,7 @@ impl Outcome {
 /// A problem for the user: its code, the cause, log lines, and what to do next.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// What kind of problem; none in logs of earlier versions.
+    /// The error code; `None` in logs of earlier versions.
     #[serde(
         default,
         deserialize_with = "deserialize_known_code",
@@ -252,7 +251,7 @@ pub struct Problem {
     pub code: Option<ErrorCode>,
     /// The cause in one line.
     pub cause: String,
-    /// Last lines of a log, a command's complaint.
+    /// The last lines of a log, or a command's error output.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log: Vec<String>,
     /// What to do next.
@@ -294,10 +293,22 @@ impl Problem {
     }
 }
 
+/// Formats problems as plain text: each cause, followed by its indented log lines and help.
+#[must_use]
+pub fn describe_problems(problems: &[Problem]) -> String {
+    let mut lines = Vec::new();
+    for problem in problems {
+        lines.push(problem.cause.clone());
+        lines.extend(problem.log.iter().map(|line| format!("  | {line}")));
+        lines.extend(problem.help.iter().map(|help| format!("  help: {help}")));
+    }
+    lines.join("\n")
+}
+
 /// How a run has ended, and the state in which it leaves the hosts and instances.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct RunSummary {
-    /// The exit code that follows.
+    /// The exit code of the process.
     pub exit: u8,
     /// The result in one line; empty if the command has printed its result itself.
     pub headline: String,
@@ -322,11 +333,11 @@ pub struct RunSummary {
 pub struct ClientAddress {
     /// The service.
     pub service: ServiceName,
-    /// What clients call it, such as `bootstrap`.
+    /// The name by which clients know the address, such as `bootstrap`.
     pub name: String,
-    /// The text for a client's settings or for a browser. Equivalent URLs have spaces between them.
+    /// The address for a client's settings or a browser. Equivalent URLs are separated by spaces.
     pub address: String,
-    /// Whether it is a web page.
+    /// Whether the address is a web page.
     #[serde(rename = "page")]
     pub is_page: bool,
 }
@@ -338,18 +349,18 @@ pub struct HostSummary {
     pub host: HostName,
     /// Steps that changed something.
     pub changed: usize,
-    /// What failed there.
+    /// The problems that occurred on the host.
     pub failed: Vec<Problem>,
 }
 
 /// The state of an instance at the end of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct InstanceSummary {
-    /// Which instance.
+    /// The instance's ID.
     pub instance: InstanceId,
-    /// Where its clients reach it: `address:port`.
+    /// The `address:port` at which clients reach the instance.
     pub address: String,
-    /// Its role in the service, such as `leader`; its health if it has no role or is not healthy.
+    /// The instance's role, such as `leader`; its health if it has no role or is not healthy.
     pub state: String,
     /// The version that runs.
     pub version: String,
@@ -360,7 +371,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn problems_of_other_versions_are_read() {
+    fn problem_with_missing_or_unknown_code_deserializes() {
         let read = |text: &str| serde_json::from_str::<Problem>(text).expect("a problem");
         let problem = Problem::new(ErrorCode::LockHeld, "locked");
         let text = serde_json::to_string(&problem).expect("JSON");

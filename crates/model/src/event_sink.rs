@@ -1,9 +1,9 @@
 //! The channel that carries a run's events to the reporters.
 //!
-//! The channel has no bound. Lifecycle events are a small multiple of the plan and must never be
-//! lost, and a worker must never wait for a slow screen, least of all between two steps of a
-//! rolling restart. Only progress in bytes could grow without limit; it is left out while the
-//! reader lags behind, except the last event of each transfer.
+//! The channel is unbounded. The number of lifecycle events is proportional to the plan's size, and
+//! none may be lost; and a worker must never block on a slow terminal, least of all between two
+//! steps of a rolling restart. Only byte progress could grow without limit, so it is dropped while
+//! the reader lags behind, except for the last event of each transfer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use crate::event::{Event, EventKind, Problem, SCHEMA};
 
 /// The number of unread events above which progress events are dropped.
-const LAG: usize = 256;
+const MAX_UNREAD_EVENTS: usize = 256;
 
 /// Sends a run's events with their times to the reporters. Clones share the channel.
 #[derive(Debug, Clone)]
@@ -53,7 +53,8 @@ impl EventSink {
 
     /// Sends an event without waiting. Progress is dropped while the reader lags behind.
     pub fn emit(&self, kind: EventKind) {
-        if self.unread.load(Ordering::Relaxed) > LAG && is_replaceable_progress(&kind) {
+        if self.unread.load(Ordering::Relaxed) > MAX_UNREAD_EVENTS && is_replaceable_progress(&kind)
+        {
             return;
         }
 
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_left_out_for_a_slow_reader_and_nothing_else_is() {
+    fn only_progress_events_are_dropped_for_a_slow_reader() {
         let (sink, mut receiver) = event_channel();
         (0..=1000).for_each(|done| sink.emit(transfer(done)));
         (0..1000).for_each(|n| sink.emit_note(n.to_string()));
@@ -152,7 +153,11 @@ mod tests {
             .iter()
             .partition(|kind| matches!(kind, EventKind::Note { .. }));
         assert_eq!(notes.len(), 1000);
-        assert!(transfers.len() <= LAG + 2, "{}", transfers.len());
+        assert!(
+            transfers.len() <= MAX_UNREAD_EVENTS + 2,
+            "{}",
+            transfers.len()
+        );
         assert_eq!(
             transfers.last(),
             Some(&&transfer(1000)),

@@ -1,7 +1,7 @@
 //! Names of clusters, hosts, services, roles and instances, and CPU architectures.
 //!
-//! A name is checked when it is created, also when it is read from a record. It has only letters,
-//! digits and dashes, so it is safe in paths and in the names of units.
+//! A name is validated when it is created, including when it is read from a record. It has only
+//! letters, digits and dashes, so it is safe in paths and in unit names.
 
 use std::fmt;
 use std::str::FromStr;
@@ -109,22 +109,23 @@ name_type! {
 pub struct InstanceId {
     /// The service.
     pub service: ServiceName,
-    /// Its role.
+    /// The instance's role.
     pub role: RoleName,
-    /// The host that it runs on.
+    /// The host that the instance runs on.
     pub host: HostName,
     /// The instance's number among those of the same role on its host, from 1.
     pub copy: u16,
 }
 
 impl InstanceId {
-    /// Returns its systemd unit without the cluster's prefix and `.service`, such as `db-node-2`.
+    /// Returns the systemd unit name without the cluster's prefix and `.service`, such as
+    /// `db-node-2`.
     #[must_use]
     pub fn unit_name(&self) -> String {
         format!("{}-{}{}", self.service, self.role, self.name_suffix())
     }
 
-    /// Returns the suffix for names that belong to it: empty for the first on its host, then `-2`.
+    /// Returns the suffix of the instance's names: empty for the first on its host, then `-2`.
     #[must_use]
     pub fn name_suffix(&self) -> String {
         name_suffix_for(self.copy)
@@ -156,7 +157,7 @@ impl fmt::Display for InstanceId {
             copy,
         } = self;
 
-        // Without `write!` for the names: each of 200 records lists all instances.
+        // Avoid `write!` for speed: with 200 hosts, each of 200 records lists all instances.
         f.write_str(service.as_str())?;
         f.write_str(".")?;
         f.write_str(role.as_str())?;
@@ -303,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_checked_when_made() {
+    fn names_are_validated_when_parsed() {
         for good in ["pi1", "a", "shelf-a-2"] {
             assert!(good.parse::<HostName>().is_ok(), "{good}");
         }
@@ -313,7 +314,13 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_reads_back_as_written() {
+    fn architecture_serializes_as_its_name() {
+        let json = serde_json::to_string(&CpuArchitecture::X86_64).unwrap();
+        assert_eq!(json, "\"x86_64\"");
+    }
+
+    #[test]
+    fn instance_id_round_trips() {
         let id: InstanceId = "db.node@pi1".parse().expect("a good id");
         assert_eq!(id.to_string(), "db.node@pi1");
         assert_eq!(id.unit_name(), "db-node");

@@ -1,24 +1,22 @@
-//! What all other crates share. It knows no service, and talks to no host.
+//! The types and helpers that all other crates share. It knows no service, and contacts no host.
 //!
 //! | topic | modules |
 //! |---|---|
-//! | what things are called | [`id`], [`digest`] |
-//! | what is asked for | [`DesiredTopic`], [`DesiredJob`], [`OutsideAddress`], [`security`] |
-//! | what happens in a run | [`event`], [`event_sink`], [`StopSignal`] |
-//! | what goes wrong | [`error`], [`error_code`], [`retry`] |
+//! | names and identifiers | [`id`], [`digest`] |
+//! | desired state | [`DesiredTopic`], [`DesiredJob`], [`OutsideAddress`], [`security`] |
+//! | events of a run | [`event`], [`event_sink`], [`StopSignal`] |
+//! | errors and retries | [`error_code`], [`retry`] |
 //! | text for users | [`units`], [`text_for_people`], [`secret`] |
 //! | text for services | [`mod@format`] |
-//! | what a driver connects through | [`dialer`] |
+//! | transport for drivers | [`dialer`] |
 //! | the time | [`unix_time_seconds`], [`unix_time_ms`] |
 //!
-//! Every crate is built again when this one changes, so only what several of them need belongs
-//! here.
+//! A change to this crate rebuilds every other crate, so it holds only what several of them need.
 
 mod clock;
 mod desired_resources;
 pub mod dialer;
 pub mod digest;
-pub mod error;
 pub mod error_code;
 pub mod event;
 pub mod event_sink;

@@ -17,7 +17,7 @@ pub struct OutsideAddress {
 impl OutsideAddress {
     /// Returns the outside `address:port` of a host's nth instance, counted from 1.
     ///
-    /// Instances get the ports from [`Self::port`] on. Without that, the port is `listen_port`.
+    /// Instances use consecutive ports from [`Self::port`], or `listen_port` if that is not set.
     #[must_use]
     pub fn endpoint_of_instance(&self, listen_port: u16, nth: u16) -> String {
         let given = self.port.map(|first| first.saturating_add(nth.max(1) - 1));

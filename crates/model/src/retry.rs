@@ -1,11 +1,11 @@
-//! Repeats a request that has failed: how long to pause, and when to give up.
+//! Retries of a failed request, with backoff and limits.
 //!
 //! 1. The first attempt is always made. Limits are checked after a failure, so the last attempt
 //!    may begin one pause after the deadline.
 //! 2. A retry gives up once all its limits are reached. Without a limit it never does.
-//! 3. Each retry is in the debug log with its error, and so is giving up.
+//! 3. Each retry, and giving up, is written to the debug log with its error.
 //!
-//! Waiting for a state that takes its time, such as a service that starts, is not a retry.
+//! Polling for a state, such as a service that is starting, is not a retry.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::debug;
 
-/// The pauses and limits for repeating one request, and how often it has failed so far.
+/// The backoff and limits for retrying one request, and its number of failures so far.
 ///
 /// ```ignore
 /// let retry = Retry::new("fetch the metadata", PAUSE).within(Duration::from_secs(30));
@@ -35,8 +35,8 @@ pub struct Retry {
 #[derive(Debug, Clone, Copy)]
 enum Backoff {
     Constant,
-    Linear { longest: Duration },
-    Exponential { longest: Duration },
+    Linear { max_pause: Duration },
+    Exponential { max_pause: Duration },
 }
 
 impl Retry {
@@ -55,37 +55,37 @@ impl Retry {
         }
     }
 
-    /// Goes on for this long, counted from now.
+    /// Keeps retrying for `time`, counted from now.
     #[must_use]
     pub fn within(self, time: Duration) -> Self {
         self.until(Instant::now() + time)
     }
 
-    /// Goes on until this moment.
+    /// Keeps retrying until `deadline`.
     #[must_use]
     pub fn until(mut self, deadline: impl Into<Instant>) -> Self {
         self.deadline = Some(deadline.into());
         self
     }
 
-    /// Goes on until this many attempts have failed, the first one included.
+    /// Keeps retrying until this many attempts have failed, including the first.
     #[must_use]
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.attempts = Some(attempts);
         self
     }
 
-    /// Makes each pause longer than the one before by the first pause, up to `longest`.
+    /// Selects linear backoff: each pause grows by the first pause, up to `max_pause`.
     #[must_use]
-    pub fn growing_up_to(mut self, longest: Duration) -> Self {
-        self.backoff = Backoff::Linear { longest };
+    pub fn growing_up_to(mut self, max_pause: Duration) -> Self {
+        self.backoff = Backoff::Linear { max_pause };
         self
     }
 
-    /// Makes each pause twice as long as the one before, up to `longest`.
+    /// Selects exponential backoff: each pause doubles, up to `max_pause`.
     #[must_use]
-    pub fn doubling_up_to(mut self, longest: Duration) -> Self {
-        self.backoff = Backoff::Exponential { longest };
+    pub fn doubling_up_to(mut self, max_pause: Duration) -> Self {
+        self.backoff = Backoff::Exponential { max_pause };
         self
     }
 
@@ -107,7 +107,7 @@ impl Retry {
         }
     }
 
-    /// Counts a failure and pauses. Returns `false`, at once, if there is to be no further attempt.
+    /// Counts a failure and sleeps. Returns `false` immediately if no attempt is left.
     #[must_use = "it says whether to try again"]
     pub async fn pause_after(&mut self, error: impl Display) -> bool {
         let Some(pause) = self.next_pause(error) else {
@@ -117,8 +117,8 @@ impl Retry {
         true
     }
 
-    /// Counts a failure, and returns the pause before the next attempt; `None` if there is to be
-    /// none. This is for callers that sleep by themselves, such as threads.
+    /// Counts a failure, and returns the pause before the next attempt; `None` if no attempt is
+    /// left. This is for callers that sleep by themselves, such as threads.
     #[must_use]
     pub fn next_pause(&mut self, error: impl Display) -> Option<Duration> {
         self.failures = self.failures.saturating_add(1);
@@ -129,12 +129,12 @@ impl Retry {
 
         let pause = match self.backoff {
             Backoff::Constant => self.first_pause,
-            Backoff::Linear { longest } => {
-                longest.min(self.first_pause.saturating_mul(self.failures))
+            Backoff::Linear { max_pause } => {
+                max_pause.min(self.first_pause.saturating_mul(self.failures))
             }
-            Backoff::Exponential { longest } => {
+            Backoff::Exponential { max_pause } => {
                 let factor = 2_u32.saturating_pow(self.failures - 1);
-                longest.min(self.first_pause.saturating_mul(factor))
+                max_pause.min(self.first_pause.saturating_mul(factor))
             }
         };
         debug!(what = self.what, failures = self.failures, ?pause, %error, "trying again");
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_up_to_the_longest() {
+    fn backoff_is_capped_at_the_maximum() {
         let retry = Retry::new("ask", SECOND);
         assert_eq!(pauses(retry.clone()), [1, 1, 1, 1, 1]);
         let growing = retry.clone().growing_up_to(3 * SECOND);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn it_gives_up_once_all_limits_are_reached() {
+    fn retry_gives_up_once_all_limits_are_reached() {
         let retry = Retry::new("ask", SECOND).attempts(3);
         assert_eq!(pauses(retry.clone()).len(), 2);
         assert_eq!(pauses(retry.clone().within(Duration::ZERO)).len(), 2);
@@ -196,9 +196,9 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_lasting_error_ends_it_at_once() {
-        let mut answers = [Err("busy"), Err("denied"), Ok(())].into_iter();
-        let ask = || ready(answers.next().unwrap());
+    async fn permanent_error_is_not_retried() {
+        let mut responses = [Err("busy"), Err("denied"), Ok(())].into_iter();
+        let ask = || ready(responses.next().unwrap());
         let result = Retry::new("ask", SECOND).run(ask, |error| *error == "busy");
         assert_eq!(result.await, Err("denied"));
     }

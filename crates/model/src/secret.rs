@@ -1,8 +1,8 @@
 //! Recognizes secret settings by their names, and hides their values in texts.
 //!
-//! Secrets are found in two ways. The `mask_…` functions and [`star_out_secrets`] go by the words
-//! around a value, and need to know no secret. [`secret_values`] and [`secret_parts`] collect the
-//! values themselves, so that they can be masked wherever else they turn up.
+//! Secrets are found in two ways. The `mask_…` functions and [`star_out_secrets`] match the text
+//! around a value, and need not know the secret. [`secret_values`] and [`secret_parts`] collect the
+//! values themselves, so that they can be masked wherever else they appear.
 
 use std::sync::LazyLock;
 
@@ -13,23 +13,24 @@ use crate::format::{properties, xml};
 /// The text that replaces a secret.
 pub const DOTS: &str = "••••";
 
-/// A pattern for the words by which the name of a secret setting is recognized. The last ones are
-/// how web APIs take their key in an address.
+/// A pattern for the words that mark a setting's name as secret. The last alternatives are the
+/// query parameters in which web APIs accept their key.
 const SECRET_WORDS: &str = r"passw(?:or)?d|passphrase|secret|jaas|token|webhook|credential|(?:keystore|private|api|access)[._-]?key|[?&](?:key|app_?id|app_?key)\b";
 
-/// A pattern for the password of a login in an address. People often leave a `/` or an `@` in it
-/// unescaped, so it reaches to the last `@`.
+/// A pattern for the password in a URL. It extends to the last `@`, since users often leave a `/`
+/// or an `@` in the password unescaped.
 const URL_PASSWORD: &str = r#"://[^/\s:@]*:([^\s"']+)@"#;
 
-static NAME: LazyLock<Regex> = LazyLock::new(|| compile_pattern(&format!("(?i){SECRET_WORDS}")));
+static SECRET_NAME: LazyLock<Regex> =
+    LazyLock::new(|| compile_pattern(&format!("(?i){SECRET_WORDS}")));
 /// A secret name and its value, anywhere in a line: `password=x`, `"secret": "x"`, `--token x`.
-static GIVEN: LazyLock<Regex> = LazyLock::new(|| {
+static SECRET_ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
         r#"(?i)([\w.\-]*(?:{SECRET_WORDS})[\w.\-]*["']?\s*[=:]\s*|--?[\w\-]*(?:{SECRET_WORDS})[\w\-]*\s+)\S.*"#
     ))
 });
-/// The same inside a value: `… password="x";`, and the password of a login in an address.
-static INNER: LazyLock<Regex> = LazyLock::new(|| {
+/// A secret embedded in a value, such as `… password="x";` or the password in a URL.
+static EMBEDDED_SECRET: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
         r#"(?i)(?:{SECRET_WORDS})\w*\s*[=:]\s*(?:"([^"]+)"|'([^']+)'|([^"';\s]+))|{URL_PASSWORD}"#
     ))
@@ -40,21 +41,20 @@ static QUOTED: LazyLock<Regex> = LazyLock::new(|| {
         r#"(?i)"[^"=]*(?:{SECRET_WORDS})[^"=]*=((?:[^"\\]|\\.)*)"|'[^'=]*(?:{SECRET_WORDS})[^'=]*=((?:[^']|'\\'')*)'"#
     ))
 });
-/// A secret key of an inventory and its value, also on a line with others; and the password of a
-/// login in an address.
+/// A secret key of an inventory and its value, also in a flow mapping; or the password in a URL.
 static IN_YAML: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
         r#"(?i)(?:{SECRET_WORDS})[\w.\-]*["']?\s*[=:]\s*("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,}}\]#][^,}}\]#\n]*)|{URL_PASSWORD}"#
     ))
 });
 /// A setting in an XML file, as a Hadoop configuration has it.
-static ELEMENT: LazyLock<Regex> = LazyLock::new(|| {
+static XML_PROPERTY: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
         r"(?i)<name>[^<]*(?:{SECRET_WORDS})[^<]*</name>\s*<value>([^<]*)</value>"
     ))
 });
-/// A user and a password in an address.
-static LOGIN: LazyLock<Regex> = LazyLock::new(|| compile_pattern(r"://[^/\s@]+@"));
+/// The user and password in a URL.
+static URL_USERINFO: LazyLock<Regex> = LazyLock::new(|| compile_pattern(r"://[^/\s@]+@"));
 
 fn compile_pattern(text: &str) -> Regex {
     Regex::new(text).expect("the patterns of this module are good")
@@ -63,7 +63,7 @@ fn compile_pattern(text: &str) -> Regex {
 /// Whether the name of a setting says that its value is secret, such as `db.password`.
 #[must_use]
 pub fn is_secret_key(name: &str) -> bool {
-    NAME.is_match(name)
+    SECRET_NAME.is_match(name)
 }
 
 /// Replaces the secrets in a line of a configuration file with dots.
@@ -72,13 +72,13 @@ pub fn is_secret_key(name: &str) -> bool {
 #[must_use]
 pub fn mask_line(line: &str) -> String {
     // XML comes first: a `=` or `:` in its value does not end a key.
-    let line = mask_groups(&ELEMENT, line);
+    let line = mask_groups(&XML_PROPERTY, line);
     if let Some(at) = find_secret_value(&line) {
         return format!("{}{DOTS}", &line[..at]);
     }
 
     let line = mask_groups(&QUOTED, &line);
-    mask_groups(&INNER, &line)
+    mask_groups(&EMBEDDED_SECRET, &line)
 }
 
 /// Replaces the text that the groups of a pattern match with dots.
@@ -102,7 +102,7 @@ fn find_secret_value(line: &str) -> Option<usize> {
     is_secret_key(&line[..at]).then_some(at + 1)
 }
 
-/// Replaces all that looks like a secret with dots: passwords, private keys, logins in addresses.
+/// Replaces anything that looks like a secret with dots: passwords, private keys, URL credentials.
 #[must_use]
 pub fn mask_all(text: &str) -> String {
     let mut masked = Vec::new();
@@ -116,15 +116,19 @@ pub fn mask_all(text: &str) -> String {
         }
 
         let line = mask_line(line);
-        let line = GIVEN.replace_all(&line, format!("${{1}}{DOTS}"));
-        masked.push(LOGIN.replace_all(&line, format!("://{DOTS}@")).into_owned());
+        let line = SECRET_ASSIGNMENT.replace_all(&line, format!("${{1}}{DOTS}"));
+        masked.push(
+            URL_USERINFO
+                .replace_all(&line, format!("://{DOTS}@"))
+                .into_owned(),
+        );
     }
     masked.join("\n")
 }
 
 /// Replaces the secrets in YAML text with as many stars as they have bytes.
 ///
-/// So the positions of findings in that text stay valid.
+/// The length is preserved, so the spans of findings in that text stay valid.
 #[must_use]
 pub fn star_out_secrets(lines: &str) -> String {
     let mut out = lines.to_owned();
@@ -145,25 +149,27 @@ pub fn secret_values(text: &str) -> Vec<String> {
     for line in text.lines() {
         if let Some(at) = find_secret_value(line) {
             let written = line[at..].trim();
-            let meant = properties::unescape(written);
+            let unescaped = properties::unescape(written);
             values.extend(secret_parts(written));
-            if meant != written {
-                values.extend(secret_parts(&meant));
+            if unescaped != written {
+                values.extend(secret_parts(&unescaped));
             }
         }
 
-        let elements = ELEMENT.captures_iter(line).filter_map(|found| found.get(1));
+        let elements = XML_PROPERTY
+            .captures_iter(line)
+            .filter_map(|found| found.get(1));
         values.extend(elements.flat_map(|value| secret_parts(&xml::unescape(value.as_str()))));
     }
     values
 }
 
-/// Lists the texts to mask for a secret: itself without quotes, and the passwords inside it.
+/// Lists the texts to mask for a secret: the unquoted value, and the passwords embedded in it.
 ///
 /// Booleans, short numbers and texts that are masked already are left out.
 #[must_use]
 pub fn secret_parts(value: &str) -> Vec<String> {
-    let inner = INNER.captures_iter(value).filter_map(|found| {
+    let inner = EMBEDDED_SECRET.captures_iter(value).filter_map(|found| {
         let mut groups = found.iter().skip(1).flatten();
         groups.next().map(|part| part.as_str().to_owned())
     });
@@ -174,14 +180,14 @@ pub fn secret_parts(value: &str) -> Vec<String> {
         .collect()
 }
 
-/// Masking `true` or `3600` in every text would hide much that is no secret.
+/// Whether a value is distinctive enough to mask everywhere, unlike `true` or `3600`.
 fn is_searchable_secret(value: &str) -> bool {
-    let is_truth = matches!(
+    let is_keyword = matches!(
         value.to_lowercase().as_str(),
         "true" | "false" | "none" | "null"
     );
     let is_small = value.len() < 6 && value.chars().all(|c| c.is_ascii_digit());
-    !is_truth && !is_small && !value.contains(DOTS)
+    !is_keyword && !is_small && !value.contains(DOTS)
 }
 
 #[cfg(test)]
@@ -189,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_in_an_address_may_have_a_slash_or_an_at_sign() {
+    fn url_password_may_contain_slash_or_at_sign() {
         for password in ["a/b", "a@b"] {
             let line = format!("url db://me:{password}@host/shop");
             assert_eq!(mask_line(&line), "url db://me:••••@host/shop");
@@ -198,14 +204,14 @@ mod tests {
     }
 
     #[test]
-    fn the_key_in_the_query_of_an_address_is_a_secret() {
+    fn api_key_in_url_query_is_masked() {
         let address = "https://host/now?q=lyon&appid=abc";
         assert_eq!(mask_all(address), "https://host/now?q=lyon&appid=••••");
         assert_eq!(mask_all("db://host?keyspace=a"), "db://host?keyspace=a");
     }
 
     #[test]
-    fn values_of_secrets_are_hidden_and_nothing_else() {
+    fn mask_line_masks_only_secret_values() {
         for (line, hidden) in [
             (
                 "ssl.keystore.password=hunter2",
@@ -236,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn free_text_is_searched_for_what_looks_like_a_secret() {
+    fn mask_all_finds_secrets_in_free_text() {
         for (text, hidden) in [
             (
                 "[12:01] INFO ssl.key.password = x y",
@@ -260,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_inside_a_value_is_a_secret_by_itself() {
+    fn embedded_password_is_listed_as_a_separate_secret() {
         let text =
             "a.jaas.config=Login required user=\"me\" password=\"hunter2\";\nx=1\nb.token=true\n";
         let found = secret_values(text);
@@ -271,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn covered_secrets_leave_all_else_at_its_place() {
+    fn star_out_secrets_preserves_byte_offsets() {
         let line = "a: { x.password: 'hünter, 2', port: x, token: abc} # http://me:pw@x";
         let shown = "a: { x.password: ************, port: x, token: ***} # http://me:**@x";
         assert_eq!(star_out_secrets(line).len(), line.len());
@@ -283,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_found_as_they_are_written_and_as_they_are_meant() {
+    fn secret_values_lists_escaped_and_unescaped_forms() {
         let text = "my.password=a\\\\b\n<name>x.secret</name><value>c&lt;d</value>\n";
         assert_eq!(secret_values(text), ["a\\\\b", "a\\b", "c<d"]);
     }

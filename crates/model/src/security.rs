@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The name that every instance's certificate has. sdtd verifies this one, since it connects
-/// through the instance's host.
+/// The host name in every instance's certificate. sdtd verifies this name, since it connects
+/// through a tunnel to the instance's host.
 pub const TUNNEL_NAME: &str = "localhost";
 
 /// How far a cluster has come to TLS: plaintext only, TLS accepted too, TLS between instances, or
@@ -65,9 +65,9 @@ impl fmt::Display for SecurityPhase {
 /// The certificate of a certificate authority, without its key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AuthorityCertificate {
-    /// The random ID in its subject.
+    /// The random ID in the certificate's subject.
     pub id: String,
-    /// When it expires.
+    /// The Unix time at which the certificate expires.
     pub expires_at: u64,
     /// The certificate as PEM.
     pub pem: String,
@@ -127,8 +127,8 @@ impl SecurityRecord {
         self.state.is_plain() && self.previous.is_none()
     }
 
-    /// Returns the state that works with all instances: of the two, that with the earlier phase, or
-    /// else with fewer authorities.
+    /// Returns the state that is compatible with all instances: of the current and the previous
+    /// state, the one with the earlier phase, or else with fewer authorities.
     #[must_use]
     pub fn common_state(&self) -> &SecurityState {
         let both = [&self.state].into_iter().chain(&self.previous);
@@ -137,20 +137,20 @@ impl SecurityRecord {
     }
 }
 
-/// What a certificate says: its subject, host names, issuer, time of issue and lifetime.
+/// The fields of a certificate: subject, host names, issuer, time of issue and lifetime.
 ///
-/// Plans and hosts keep this instead of the certificate, which lies in a file with its key.
+/// Plans and hosts keep this instead of the certificate, which shares a file with its private key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateSpec {
-    /// The common name of its subject: the name of a service, or `sdtd`.
+    /// The subject's common name: the name of a service, or `sdtd`.
     pub subject: String,
-    /// The host names and addresses for which it is valid.
+    /// The host names and addresses for which the certificate is valid.
     pub names: BTreeSet<String>,
-    /// The ID of the authority that signs it.
+    /// The ID of the certificate authority that signs the certificate.
     pub issuer: String,
-    /// When its life begins.
+    /// The Unix time at which the validity period begins.
     pub issued_at: u64,
-    /// For how many seconds it is valid from then on.
+    /// The length of the validity period, in seconds.
     pub life: u64,
 }
 
@@ -162,21 +162,21 @@ impl CertificateSpec {
     }
 }
 
-/// What a login may use. Each entry is a name, a prefix followed by `*`, or `*` for all.
+/// The permissions of a login. Each entry is a name, a prefix followed by `*`, or `*` for all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginPermissions {
-    /// The topics that it may read.
+    /// The topics that the login may read.
     pub read: BTreeSet<String>,
-    /// The topics that it may write.
+    /// The topics that the login may write.
     pub write: BTreeSet<String>,
-    /// The consumer groups that it may join.
+    /// The consumer groups that the login may join.
     pub groups: BTreeSet<String>,
-    /// The transactional IDs that it may use.
+    /// The transactional IDs that the login may use.
     pub transactions: BTreeSet<String>,
-    /// The topics that it may create, configure, empty and delete.
+    /// The topics that the login may create, configure, empty and delete.
     #[serde(default)]
     pub manage: BTreeSet<String>,
-    /// Whether it may see the brokers, all topics and groups, and their settings.
+    /// Whether the login may describe the brokers, all topics and groups, and their settings.
     #[serde(default)]
     pub inspect: bool,
 }
@@ -186,13 +186,13 @@ pub struct LoginPermissions {
 pub enum SecretsSource {
     /// In a private file.
     File(PathBuf),
-    /// Behind shell commands.
+    /// In an external store, accessed by shell commands.
     Command {
-        /// The command that prints them.
+        /// The command that prints the secrets.
         read: String,
-        /// The command that stores its standard input.
+        /// The command that stores the secrets from its stdin.
         save: Option<String>,
-        /// The folder in which both run.
+        /// The working directory of both commands.
         folder: PathBuf,
     },
 }

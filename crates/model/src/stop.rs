@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A shared flag that asks a run to end after the steps under way.
+/// A shared flag that asks a run to stop once its running steps have finished.
 #[derive(Debug, Clone, Default)]
 pub struct StopSignal(Arc<AtomicBool>);
 
 impl StopSignal {
-    /// Asks the run to end after the steps under way.
+    /// Asks the run to stop once its running steps have finished.
     pub fn request(&self) {
         self.0.store(true, Ordering::SeqCst);
     }
 
-    /// Waits until the run is asked to end, and notices that within 50 ms.
+    /// Waits until a stop is requested, polling every 50 ms.
     pub async fn wait_until_requested(&self) {
         while !self.is_requested() {
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;

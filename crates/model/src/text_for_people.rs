@@ -1,10 +1,14 @@
 //! Text helpers for messages that several crates share.
 
-/// Joins the first `most` items, and appends "and N more" for the others.
-pub fn join_first(items: impl IntoIterator<Item = String>, most: usize, between: &str) -> String {
+/// Joins the first `limit` items, and appends "and N more" for the others.
+pub fn join_first(
+    items: impl IntoIterator<Item = String>,
+    limit: usize,
+    separator: &str,
+) -> String {
     let mut items = items.into_iter();
-    let named: Vec<String> = items.by_ref().take(most).collect();
-    let named = named.join(between);
+    let named: Vec<String> = items.by_ref().take(limit).collect();
+    let named = named.join(separator);
     match items.count() {
         0 => named,
         more => format!("{named} and {more} more"),
@@ -22,7 +26,13 @@ pub fn count_noun(number: usize, noun: &str) -> String {
     format!("{number} {noun}{plural}")
 }
 
-/// Returns a version for people. Services whose package apt chooses call theirs `distribution`.
+/// Escapes a text for a cell of a Markdown table.
+#[must_use]
+pub fn escape_cell(text: &str) -> String {
+    text.replace('|', "\\|").replace('\n', " ")
+}
+
+/// Formats a version for users. Services whose package apt chooses have the version `distribution`.
 #[must_use]
 pub fn describe_version(version: &str) -> &str {
     match version {
@@ -60,7 +70,7 @@ pub fn describe_plan_size(changes: usize, unchanged: usize) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn of_a_long_list_the_rest_is_counted() {
+    fn join_first_counts_the_remaining_items() {
         let first = |n: u32| super::join_first((1..=n).map(|n| n.to_string()), 2, ", ");
         assert_eq!(
             [first(0), first(2), first(5)],

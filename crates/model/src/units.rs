@@ -16,7 +16,7 @@ use jiff::{SignedDuration, Span, SpanRelativeTo};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The seconds of a day.
+/// The number of seconds in a day.
 pub const DAY: u64 = 86_400;
 
 const KIB: u64 = 1 << 10;
@@ -35,13 +35,13 @@ pub enum SizeBase {
 /// Why a text is not a size or a duration. The message says what to write instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnitError {
-    /// It is not a size, or more than 64 bits can count.
+    /// The text is not a size, or the size overflows 64 bits.
     #[error("write a size such as 500K, 10MB or 1.5G")]
     NotASize,
-    /// It is not a duration, or a negative one.
+    /// The text is not a duration, or the duration is negative.
     #[error("write a duration such as 90s, 10m, 2h or 1d")]
     NotADuration,
-    /// It is a duration with a fraction of a second, where seconds are counted.
+    /// The duration has a fraction of a second, but whole seconds are required.
     #[error("write a duration of whole seconds")]
     FractionOfSecond,
 }
@@ -98,7 +98,7 @@ pub fn parse_rate(text: &str, base: SizeBase) -> Result<u64, UnitError> {
 /// # Errors
 /// [`UnitError::NotADuration`].
 pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
-    // jiff knows only the spaces of ASCII.
+    // jiff accepts only ASCII whitespace.
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     if let Ok(seconds) = text.parse() {
         return Ok(Duration::from_secs(seconds));
@@ -257,7 +257,7 @@ impl Mebibytes {
     }
 }
 
-/// Gives a marker type a schema that stands at its key, with a `format` that names the unit.
+/// Implements an inline JSON schema for a marker type, with a `format` that names the unit.
 macro_rules! quantity_schema {
     ($marker:ty, $types:tt, $format:expr) => {
         impl JsonSchema for $marker {
@@ -284,7 +284,7 @@ quantity_schema!(
 );
 quantity_schema!(Mebibytes, ["integer", "string"], Mebibytes::FORMAT);
 
-/// Takes a number as it is, and hands a text to its parser.
+/// A serde visitor that accepts a number as it is, and passes a string to the given parser.
 struct QuantityVisitor(fn(&str) -> Result<u64, UnitError>);
 
 impl de::Visitor<'_> for QuantityVisitor {
@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_base_decides_only_units_without_an_i() {
+    fn size_base_applies_only_to_non_iec_units() {
         for (text, binary, decimal) in [
             ("512", 512, 512),
             ("512 B", 512, 512),
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_size_is_refused() {
+    fn invalid_sizes_are_rejected() {
         for text in [
             "",
             "G",
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn files_take_a_number_or_a_text_and_get_a_number_back() {
+    fn quantities_deserialize_from_number_or_string_and_serialize_as_number() {
         #[derive(Serialize, Deserialize)]
         struct Limits {
             #[serde(with = "Seconds")]
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_and_sizes_read_as_people_say_them() {
+    fn durations_and_sizes_are_formatted_readably() {
         assert_eq!(
             [0, 850, 12_345, 125_000, 3_725_000].map(format_duration),
             ["0ms", "850ms", "12.3s", "2m 05s", "1h 02m"]
@@ -412,13 +412,13 @@ mod tests {
         #![proptest_config(property_config(256))]
 
         #[test]
-        fn no_text_causes_a_panic(text in "[0-9. +-]{0,22}[a-zA-Z/ é]{0,4}") {
+        fn parsers_never_panic(text in "[0-9. +-]{0,22}[a-zA-Z/ é]{0,4}") {
             let _ = parse_rate(&text, Binary);
             let _ = parse_mebibytes(&text);
             let _ = parse_seconds(&text);
         }
 
-        /// Heaps are in rendered files, so an error of 1 MiB would restart a service.
+        /// Heap sizes appear in rendered files, so an error of 1 MiB would restart a service.
         #[test]
         fn fractions_of_memory_are_exact(
             whole in 0..1024_u64,
@@ -441,7 +441,7 @@ mod tests {
         }
 
         #[test]
-        fn a_printed_size_can_be_read_again(digits in 0..1_u64 << 44, shift in 0..44_u32) {
+        fn formatted_size_parses_back(digits in 0..1_u64 << 44, shift in 0..44_u32) {
             let bytes = digits >> shift;
             for text in [format_bytes(bytes), format_rough_bytes(bytes), format_size(bytes as f64)] {
                 let read = parse_size(&text, Decimal).unwrap();
@@ -450,7 +450,7 @@ mod tests {
         }
 
         #[test]
-        fn a_printed_duration_can_be_read_again(digits in 0..1_u64 << 36, shift in 0..36_u32) {
+        fn formatted_duration_parses_back(digits in 0..1_u64 << 36, shift in 0..36_u32) {
             let ms = digits >> shift;
             let read = parse_duration(&format_duration(ms)).unwrap();
             prop_assert!((ms - ms / 10..=ms).contains(&(read.as_millis() as u64)));

@@ -1,11 +1,11 @@
 //! The kinds of alerts: one table with their texts and delays.
 //!
 //! The thresholds follow Strimzi's rules and those of the node exporter's mixin.
-//! `prometheus/rules.rs` says the same in PromQL.
+//! `prometheus/rules.rs` expresses the same conditions in PromQL.
 
 use serde::{Deserialize, Serialize};
 
-/// The free fraction of a data disk below which it raises an alert.
+/// The fraction of free space below which a data disk raises an alert.
 pub(crate) const LOW_DISK_FRACTION: f64 = 0.15;
 /// The free fraction below which a data disk raises an alert if it will be full within a day.
 pub(crate) const FORECAST_DISK_FRACTION: f64 = 0.4;
@@ -17,25 +17,25 @@ pub(crate) const BUSY_CPU_FRACTION: f64 = 0.85;
 /// The order matters: causes come before their symptoms, and outages before all others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AlertKind {
-    /// A host does not answer.
+    /// A host does not respond.
     HostDown,
-    /// A host answers, but refuses the login or sudo.
+    /// A host responds, but SSH authentication or sudo fails.
     HostRefuses,
     /// An instance has no process.
     InstanceDown,
     /// A process of an instance is stopped by a signal.
     InstanceFrozen,
-    /// An instance runs, but fails its health probes or does not answer.
+    /// An instance runs, but fails its health probes or does not respond.
     InstanceUnhealthy,
-    /// Partitions have no leader that answers.
+    /// Partitions have no reachable leader.
     PartitionsOffline,
-    /// Partitions have replicas that are not in sync.
+    /// Partitions are under-replicated: some replicas are not in the ISR.
     ReplicasMissing,
-    /// A connector carries no data: a task has failed, keeps trying, or has no worker.
+    /// A connector transfers no data: a task has failed, keeps retrying, or has no worker.
     ConnectorDown,
-    /// A connector has lately put bad messages aside.
+    /// A connector has recently rejected bad messages.
     ConnectorRejects,
-    /// A job makes no progress: it has stalled or failed, or keeps starting.
+    /// A job makes no progress: it has stalled or failed, or keeps restarting.
     JobDown,
     /// A consumer group's offset is beyond the end of a partition, which has lost messages.
     GroupBeyondEnd,
@@ -45,20 +45,20 @@ pub enum AlertKind {
     RootReadOnly,
     /// The kernel has counted errors of a disk or of its file system.
     DiskErrors,
-    /// A board has had too low a voltage since its boot.
+    /// A board has had an under-voltage since its boot.
     UnderVoltage,
-    /// A host is so hot that it slows down, or soon will.
+    /// A host is so hot that it is throttled, or soon will be.
     HostHot,
-    /// A board's firmware slows its processor down.
+    /// A board's firmware throttles its processor.
     HostThrottled,
-    /// Nothing has set a host's clock since its boot.
+    /// A host's clock has not been synchronized since its boot.
     ClockNotSynchronized,
     /// A gauge of an instance is above the limit in its descriptor.
     MetricAboveLimit,
     /// A data disk is nearly full, or will be full within a day.
     DiskFilling,
-    /// A consumer group has not read what was written a while ago, and its lag has grown; or it
-    /// runs, and does not advance in a partition.
+    /// A consumer group has not reached an earlier end offset, and its lag has grown; or it has
+    /// members, but does not advance in a partition.
     GroupFallsBehind,
     /// The CPU of a host is nearly always busy.
     HostOverloaded,
@@ -70,14 +70,15 @@ pub enum AlertKind {
     BackupFailed,
 }
 
-/// The texts and the delay of a kind of alert. The texts have `{subject}` and `{value}` to fill in.
+/// The texts and the delay of an alert kind. The texts have the placeholders `{subject}` and
+/// `{value}`.
 #[derive(Debug, Clone, Copy)]
 pub struct AlertDefinition {
     /// What is wrong.
     pub sentence: &'static str,
     /// What to do next.
     pub help: &'static str,
-    /// The seconds for which the condition must hold before somebody is notified.
+    /// The seconds for which the condition must hold before a notification is sent.
     pub delay_s: u64,
 }
 
@@ -111,7 +112,7 @@ impl AlertKind {
         Self::BackupFailed,
     ];
 
-    /// Returns its texts and its delay.
+    /// Returns the texts and the delay of this alert kind.
     #[must_use]
     pub fn definition(self) -> AlertDefinition {
         let (delay_s, sentence, help) = match self {
@@ -248,13 +249,13 @@ impl AlertKind {
         }
     }
 
-    /// Whether a run of sdtd can cause it, so that nobody is notified meanwhile.
+    /// Whether a run of sdtd can cause this kind of alert, which is then silenced during runs.
     #[must_use]
     pub fn is_expected_during_runs(self) -> bool {
         self != Self::DiskFilling && !self.is_about_board()
     }
 
-    /// Whether it is one of the signs of a sick board.
+    /// Whether this kind of alert is about a board's health, such as power, heat, disk or clock.
     #[must_use]
     pub fn is_about_board(self) -> bool {
         (Self::PowerCut..=Self::ClockNotSynchronized).contains(&self)

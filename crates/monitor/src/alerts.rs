@@ -1,12 +1,12 @@
-//! Finds what is wrong in snapshots, and remembers since when.
+//! Derives alerts from snapshots, and tracks when each alert began.
 //!
 //! 1. A cause hides its symptoms: the instances of a dead host and the peers of a dead instance
 //!    raise no alert.
-//! 2. An instance has one alert however it fails, so a restart loop is one alert.
-//! 3. An alert ends only in a snapshot that could have shown it.
+//! 2. An instance has a single alert however it fails, so a restart loop is one alert.
+//! 3. An alert is resolved only by a snapshot that has the data to detect it.
 //!
-//! [`AlertTracker`] knows what is wrong now, and [`OpenAlerts`] what somebody was told. Their
-//! difference is what is to be sent.
+//! [`AlertTracker`] has the current alerts, and [`OpenAlerts`] those that were already sent. The
+//! difference between the two is the notifications to send.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use sdtd_model::format::shell::quote_if_needed;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{group_digits, join_first};
 use sdtd_model::units::DAY;
-use sdtd_plan_model::connector_model::{ConnectorState, ObservedConnector};
+use sdtd_plan_model::{ConnectorState, ObservedConnector};
 
 use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
 use crate::board::BoardSigns;
@@ -26,27 +26,27 @@ use crate::host_usage::ProcessState;
 use crate::power_cuts::PowerCut;
 use crate::topic_snapshots::{GroupSnapshot, PartitionSnapshot};
 
-/// The age of a host's last sample from which it counts as down. Samples come each second.
-const SILENCE: Duration = Duration::from_millis(2200);
+/// The age of its last sample beyond which a host counts as down. Samples arrive every second.
+const MAX_SAMPLE_AGE: Duration = Duration::from_millis(2200);
 /// The seconds between two kept samples of a disk's free space.
 const DISK_SAMPLE_INTERVAL_S: u64 = 240;
-/// The seconds over which a disk's free space is extrapolated; half of them must be known.
+/// The window over which free disk space is extrapolated, in seconds. Half of it must be sampled.
 const DISK_WINDOW_S: u64 = 3600;
 
 /// Something that is wrong with the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Alert {
-    /// Its kind.
+    /// The alert's kind.
     pub kind: AlertKind,
-    /// The name of the host, instance or group; empty if it is about the whole cluster.
+    /// The name of the host, instance or group; empty for an alert about the whole cluster.
     pub subject: String,
-    /// The host that it is about.
+    /// The affected host, if any.
     pub host: Option<HostName>,
-    /// The number in its sentence.
+    /// The number that replaces `{value}` in the alert's sentence.
     pub value: u64,
-    /// Why, as the host or the service says it; may be empty.
+    /// The cause, as the host or the service reports it; may be empty.
     pub cause: String,
-    /// Since when the condition holds, in seconds since 1970.
+    /// The Unix time since which the condition has held.
     pub since: u64,
 }
 
@@ -67,13 +67,14 @@ impl Alert {
     /// Returns the key that identifies the alert across snapshots. All outages count as one kind.
     #[must_use]
     pub fn key(&self) -> String {
-        match self.kind.is_outage() {
-            true => format!("Outage {}", self.subject),
-            false => format!("{:?} {}", self.kind, self.subject),
+        if self.kind.is_outage() {
+            format!("Outage {}", self.subject)
+        } else {
+            format!("{:?} {}", self.kind, self.subject)
         }
     }
 
-    /// Says in English what is wrong.
+    /// Returns the alert's summary in English.
     #[must_use]
     pub fn sentence(&self) -> String {
         let pattern = self.kind.definition().sentence;
@@ -81,7 +82,7 @@ impl Alert {
         pattern.replace("{subject}", &self.subject)
     }
 
-    /// Says in English what to do next.
+    /// Returns the alert's suggested next step in English.
     #[must_use]
     pub fn help(&self) -> String {
         let pattern = self.kind.definition().help;
@@ -101,7 +102,7 @@ impl Alert {
         alert_after.map_or(self.kind.definition().delay_s, |delay| delay.as_secs())
     }
 
-    /// Whether a snapshot lacks the data that would tell if the alert is over.
+    /// Whether a snapshot lacks the data to decide if the alert is resolved.
     #[must_use]
     pub fn is_undecidable_in(&self, snapshot: &ClusterSnapshot) -> bool {
         let instance = snapshot
@@ -121,18 +122,25 @@ impl Alert {
                 !snapshot.missing.is_empty()
             }
             AlertKind::ConnectorDown | AlertKind::ConnectorRejects => {
-                let mut statuses = snapshot.instances.iter().flat_map(|one| &one.status);
+                let mut statuses = snapshot
+                    .instances
+                    .iter()
+                    .flat_map(|instance| &instance.status);
                 statuses.all(|status| status.connectors.is_none())
             }
             AlertKind::JobDown => {
-                let mut statuses = snapshot.instances.iter().flat_map(|one| &one.status);
+                let mut statuses = snapshot
+                    .instances
+                    .iter()
+                    .flat_map(|instance| &instance.status);
                 statuses.all(|status| status.jobs.is_none())
             }
             AlertKind::MetricAboveLimit => {
                 instance.is_some_and(|instance| instance.metrics.is_empty())
             }
             _ => {
-                // Failed probes raise no alert while a peer is down, so only health ends one.
+                // Failed probes raise no alert while a peer is down, so only a healthy status
+                // resolves an instance's alert.
                 let may_be_unhealthy = instance.is_some_and(|instance| {
                     let status = instance.status.as_ref();
                     status.is_none_or(|status| !status.is_healthy)
@@ -153,21 +161,21 @@ impl From<PowerCut> for Alert {
     }
 }
 
-/// An alert that has begun or is over, about which somebody is to be notified.
+/// A notification that an alert has fired or is resolved.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlertChange {
     /// The alert.
     pub alert: Alert,
-    /// Whether it is over.
+    /// Whether the alert is resolved.
     pub is_over: bool,
 }
 
-/// The alerts that were sent and are not over.
+/// The alerts that were sent and are not resolved yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct OpenAlerts(pub Vec<Alert>);
 
 impl OpenAlerts {
-    /// Lists the current alerts that have lasted and were not sent, and open ones that are over.
+    /// Lists the notifications to send: unsent alerts whose delay has passed, and resolved alerts.
     ///
     /// `alert_after` replaces the delays of all alerts.
     #[must_use]
@@ -211,19 +219,19 @@ impl OpenAlerts {
     }
 }
 
-/// Where a consumer group stood at the moment from which it must catch up.
+/// A consumer group's lag and end offsets at a point in time, which the group must catch up to.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct LagBaseline {
-    /// In seconds since 1970.
+    /// The Unix time of the baseline.
     time: u64,
     lag: i64,
-    /// The sum of the end offsets of its partitions at that time.
+    /// The sum of the end offsets of the group's partitions at that time.
     end: i64,
-    /// Whether the group has failed to get there within the delay of its alert.
+    /// Whether the group has failed to reach `end` within the alert's delay.
     has_fired: bool,
 }
 
-/// The current alerts, and as much of the past as it takes to see trends.
+/// The current alerts, with enough history to detect trends.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct AlertTracker {
     /// The alerts of the last snapshot.
@@ -232,7 +240,7 @@ pub struct AlertTracker {
     free_space: BTreeMap<HostName, VecDeque<(u64, u64)>>,
     /// The baseline of each group, by its name.
     lag_baselines: BTreeMap<String, LagBaseline>,
-    /// By group and partition: an offset with unread messages after it, and since when it stands.
+    /// By group and partition: a committed offset with lag, and since when it has not advanced.
     #[serde(default)]
     stalls: BTreeMap<String, BTreeMap<String, (Option<i64>, u64)>>,
 }
@@ -244,7 +252,7 @@ impl AlertTracker {
         &self.alerts
     }
 
-    /// Replaces the alerts by those of a snapshot. An alert that goes on keeps its start.
+    /// Replaces the alerts by those of a snapshot. A continuing alert keeps its start time.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, now: u64) {
         let mut alerts = list_outages(snapshot);
         alerts.extend(list_partition_alerts(snapshot));
@@ -261,8 +269,12 @@ impl AlertTracker {
         }));
         alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
         let groups = snapshot.groups.iter();
-        let beyond_end =
-            groups.filter(|group| group.partitions.iter().any(|one| one.is_beyond_end));
+        let beyond_end = groups.filter(|group| {
+            group
+                .partitions
+                .iter()
+                .any(|partition| partition.is_beyond_end)
+        });
         alerts.extend(beyond_end.map(|group| Alert::new(AlertKind::GroupBeyondEnd, &group.name)));
         for host in &snapshot.hosts {
             alerts.extend(self.track_free_space(host, now));
@@ -283,8 +295,8 @@ impl AlertTracker {
 
         alerts.extend(snapshot.power_cut.clone().map(Alert::from));
 
-        // Groups come after that, since their alerts bring their own start. A group is forgotten
-        // only if it is known to be gone.
+        // Group alerts are added last, since they carry their own start time. A group's state is
+        // dropped only if the group is known to be gone.
         self.lag_baselines.retain(|name, _| {
             !snapshot.has_all_groups() || snapshot.groups.iter().any(|group| group.name == *name)
         });
@@ -312,7 +324,8 @@ impl AlertTracker {
 
     /// Returns an alert if a group has not read up to its baseline, and its lag has grown since.
     ///
-    /// Rates can't tell that: a group that commits every 30 seconds stands still most of the time.
+    /// Rates can't detect this: a group that commits every 30 seconds looks stalled most of the
+    /// time.
     fn track_group_lag(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
         let lag = group.lag?;
         let end = group
@@ -331,7 +344,7 @@ impl AlertTracker {
             .entry(group.name.clone())
             .or_insert(present);
 
-        // An alert that has fired lasts as long as the lag is higher.
+        // An alert that has fired stays active while the lag is above the baseline.
         let has_fired = baseline.has_fired && lag > baseline.lag;
         if end - lag >= baseline.end && !has_fired {
             *baseline = present;
@@ -348,7 +361,7 @@ impl AlertTracker {
 
     /// Returns an alert if a running group does not advance in a partition with unread messages.
     ///
-    /// The sum of its lags can't tell that: it need not grow, and other partitions may be busy.
+    /// The total lag can't detect this: it need not grow, and other partitions may be busy.
     fn track_stalls(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
         let lag = group.lag?;
         let earlier = self.stalls.remove(&group.name).unwrap_or_default();
@@ -424,7 +437,7 @@ pub(crate) fn list_board_alerts(host: &HostName, signs: &BoardSigns) -> Vec<Aler
 
 fn find_connector_alert(connector: &ObservedConnector) -> Option<Alert> {
     let kind = match connector.state {
-        // Somebody wanted that pause.
+        // A pause is intentional.
         ConnectorState::Running | ConnectorState::Paused => return None,
         ConnectorState::Rejecting => AlertKind::ConnectorRejects,
         _ => AlertKind::ConnectorDown,
@@ -443,19 +456,21 @@ fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> 
     }
 }
 
-/// Lists silent hosts, and the instances on other hosts that are down, frozen or unhealthy.
+/// Lists unresponsive hosts, and the instances on other hosts that are down, frozen or unhealthy.
 fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
     let mut alerts = Vec::new();
     let mut dead_hosts = Vec::new();
     for host in &snapshot.hosts {
         let cause = snapshot.find_silence_cause(host.name.as_str());
-        if cause.is_some() || host.usage_age > SILENCE {
+        if cause.is_some() || host.usage_age > MAX_SAMPLE_AGE {
             dead_hosts.push(&host.name);
             let mut missing = snapshot.missing.iter();
-            let refuses = missing.any(|one| one.is_refusal && one.source == host.name.as_str());
-            let kind = match refuses {
-                true => AlertKind::HostRefuses,
-                false => AlertKind::HostDown,
+            let refuses =
+                missing.any(|entry| entry.is_refusal && entry.source == host.name.as_str());
+            let kind = if refuses {
+                AlertKind::HostRefuses
+            } else {
+                AlertKind::HostDown
             };
             alerts.push(Alert {
                 cause: cause.unwrap_or_default().to_owned(),
@@ -481,7 +496,7 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
     }
 
     for instance in running {
-        // Health probes often ask about the whole role, so they fail while a peer is down.
+        // Health probes often check the whole role, so they fail while a peer is down.
         let has_stopped_peer = stopped
             .iter()
             .filter(|peer| peer.process.is_some() || dead_hosts.contains(&&peer.id.host))

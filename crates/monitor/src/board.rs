@@ -1,7 +1,7 @@
-//! The signs of a sick board: too little power, heat, a failing card, a clock that nothing sets.
+//! Board health: under-voltage, overheating, a failing SD card, an unsynchronized clock.
 //!
-//! `board.sh` prints what the kernel says, and [`BoardSigns`] judges it. A host that lacks a file
-//! has no such sign.
+//! `board.sh` prints the kernel's readings, and [`BoardSigns`] evaluates them. If a host lacks the
+//! kernel file for a reading, that reading counts as healthy.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,25 +11,25 @@ use sdtd_plan_model::ClusterView;
 
 use crate::alert_kind::AlertKind;
 
-/// The temperature from which a Raspberry Pi slows down, in degrees Celsius.
-const HOT: u64 = 80;
+/// The temperature at which a Raspberry Pi starts throttling, in degrees Celsius.
+const THROTTLE_TEMPERATURE_C: u64 = 80;
 /// The bits of `get_throttled` for under-voltage: now, and since the boot.
 const UNDER_VOLTAGE_BITS: u32 = 1 | 1 << 16;
-/// Those for a processor that is slowed down now: capped or throttled. The soft limit is left out,
-/// since a Raspberry Pi 3B+ reaches it under any load.
+/// The bits of `get_throttled` for a processor that is currently capped or throttled. The soft
+/// temperature limit is ignored, since a Raspberry Pi 3B+ reaches it under any load.
 const THROTTLED_BITS: u32 = 0b110;
 
-/// The time for which a host was without power, in seconds since 1970 by its own clock.
+/// The interval in which a host was without power, as Unix times by its own clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HostOutage {
-    /// The last write to a data folder that has survived.
+    /// The time of the last write to a data folder that survived the power cut.
     pub last_write: u64,
-    /// When its first instance started again.
+    /// The time at which the host's first instance started again.
     pub back_at: u64,
 }
 
 impl HostOutage {
-    /// Narrows an outage by what another instance of the same host has noted.
+    /// Narrows the outage to its intersection with `other`.
     pub fn merge(self, other: Self) -> Self {
         Self {
             last_write: self.last_write.max(other.last_write),
@@ -38,7 +38,7 @@ impl HostOutage {
     }
 }
 
-/// What the kernel of a host says about the machine's health.
+/// A host's hardware health, as its kernel reports it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoardSigns {
     under_voltage: bool,
@@ -47,7 +47,7 @@ pub struct BoardSigns {
     read_only: bool,
     disk_errors: u64,
     unsynchronized: bool,
-    /// When it was without power, if that ended with its present boot.
+    /// The power outage that ended with the host's current boot, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) outage: Option<HostOutage>,
 }
@@ -78,7 +78,7 @@ impl BoardSigns {
     fn add_outage(&mut self, times: &str) {
         let times: Vec<u64> = times.split(' ').flat_map(str::parse).collect();
         if let [last_write, back_at] = times[..] {
-            // A clock that has not been set yet can be behind the last write.
+            // A clock that is not synchronized yet can be earlier than the last write.
             let outage = HostOutage {
                 last_write,
                 back_at: back_at.max(last_write),
@@ -87,7 +87,8 @@ impl BoardSigns {
         }
     }
 
-    /// Returns each kind of alert about boards, the worst first, with its value if this board has it.
+    /// Returns each board alert kind, most severe first, with its value if it applies to this
+    /// board.
     pub(crate) fn by_kind(&self) -> [(AlertKind, Option<u64>); 6] {
         [
             (AlertKind::RootReadOnly, self.read_only.then_some(1)),
@@ -96,7 +97,10 @@ impl BoardSigns {
                 Some(self.disk_errors).filter(|n| *n > 0),
             ),
             (AlertKind::UnderVoltage, self.under_voltage.then_some(1)),
-            (AlertKind::HostHot, Some(self.degrees).filter(|n| *n >= HOT)),
+            (
+                AlertKind::HostHot,
+                Some(self.degrees).filter(|n| *n >= THROTTLE_TEMPERATURE_C),
+            ),
             (AlertKind::HostThrottled, self.throttled.then_some(1)),
             (
                 AlertKind::ClockNotSynchronized,
@@ -132,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_option_for_errors_does_not_make_a_file_system_read_only() {
+    fn errors_remount_ro_option_does_not_count_as_read_only() {
         assert_eq!(kinds_of(&["root rw,errors=remount-ro"]), []);
         assert_eq!(
             kinds_of(&["root rw,emergency_ro"]),

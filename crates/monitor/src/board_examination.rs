@@ -1,4 +1,4 @@
-//! Looks once for the signs of sick boards, for commands that run no collector.
+//! A one-time check of the boards' health, for commands that run no collector.
 
 use std::time::Duration;
 
@@ -12,16 +12,19 @@ use crate::alerts::{Alert, list_board_alerts};
 use crate::board::{BoardSigns, board_function};
 use crate::power_cuts::find_power_cut;
 
-/// How long a host may take for the script.
-const WITHIN: Duration = Duration::from_secs(5);
+/// The timeout of the script on a host.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Asks all connected hosts once, and returns their alerts. A host that does not answer has none.
+/// Checks all connected hosts once, and returns their alerts. An unresponsive host has none.
 pub async fn examine_boards(hosts: &ConnectedHosts, view: &ClusterView) -> Vec<Alert> {
     let asked = hosts.iter().map(async |(host, remote)| {
         let script = format!("{}\nprint_board", board_function(view, host));
         let mut signs = BoardSigns::default();
         let mut add_line = |line: &str| signs.add_line(line.trim_start_matches("board:"));
-        if let Err(error) = remote.run_script(&script, WITHIN, &mut add_line).await {
+        if let Err(error) = remote
+            .run_script(&script, SCRIPT_TIMEOUT, &mut add_line)
+            .await
+        {
             debug!(%host, %error, "could not examine the board");
         }
         (host, signs)

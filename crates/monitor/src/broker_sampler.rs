@@ -1,5 +1,5 @@
-//! Samples one broker: everything every 5 to 20 seconds, and in between only the end offsets of the
-//! partitions that it leads.
+//! Samples one broker: a full sample every 5 to 20 seconds, and in between only the end offsets of
+//! the partitions that it leads.
 
 use std::sync::Arc;
 
@@ -32,12 +32,12 @@ impl BrokerSampler {
 
     pub async fn sample_forever(self: Arc<Self>, client: Arc<dyn MessageClient>) {
         let mut timer = sampling_timer(FAST_INTERVAL);
-        // Half an interval earlier, so that no tick falls on the border between two seconds.
+        // Shift by half an interval, so that no tick falls on the boundary between two seconds.
         let started = tokio::time::Instant::now() - FAST_INTERVAL / 2;
         let mut last_round = 0;
         loop {
-            // Each round begins with a full sample. All brokers take it at the same moment, since a
-            // lag combines the answers of two.
+            // Each round begins with a full sample. All brokers are sampled at the same moment,
+            // since a lag combines the responses of two brokers.
             let seconds = (timer.tick().await - started).as_secs();
             let intervals = seconds / SLOW_INTERVAL.as_secs();
             // Rounding up puts the second sample after 5 seconds in any cluster, so that rates are
@@ -89,7 +89,7 @@ impl BrokerSampler {
         (1 + partitions as u64 / 60).min(4)
     }
 
-    /// Returns the end offsets in the new sample.
+    /// Takes and records a full sample, and returns its end offsets.
     async fn record_full_sample(
         &self,
         client: &dyn MessageClient,

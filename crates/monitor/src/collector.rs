@@ -9,10 +9,8 @@ use tokio::task::JoinSet;
 
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::view::cluster_description::{HostDescription, RoleMetrics};
-use sdtd_plan_model::ClusterView;
-use sdtd_plan_model::connector_model::{ObservedConnector, join_reports};
-use sdtd_plan_model::job_model::JobReport;
+use sdtd_plan::{HostDescription, RoleMetrics};
+use sdtd_plan_model::{ClusterView, JobReport, ObservedConnector, join_reports};
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
 use sdtd_run::{Observed, Session};
@@ -36,10 +34,10 @@ pub struct ClusterSnapshot {
     pub topics: Vec<TopicSnapshot>,
     /// The consumer groups, sorted by name.
     pub groups: Vec<GroupSnapshot>,
-    /// The brokers, whether they answer or not.
+    /// The brokers, including unresponsive ones.
     #[serde(skip)]
     pub brokers: Vec<BrokerAddress>,
-    /// The hosts, brokers and instances that do not answer.
+    /// The hosts, brokers and instances that do not respond.
     pub missing: Vec<MissingSource>,
     /// The power cut that has hit several hosts within the last day.
     #[serde(skip)]
@@ -47,31 +45,31 @@ pub struct ClusterSnapshot {
 }
 
 impl ClusterSnapshot {
-    /// Whether a run of sdtd, from whatever machine, holds the cluster's lock.
+    /// Whether a run of sdtd, from any machine, holds the cluster's lock.
     #[must_use]
     pub fn has_active_run(&self) -> bool {
         let mut usages = self.hosts.iter().flat_map(|host| &host.usage);
         usages.any(|usage| usage.is_locked)
     }
 
-    /// Returns why the host or instance of this name does not answer; `None` if it answers.
+    /// Returns why the host or instance of this name does not respond; `None` if it responds.
     #[must_use]
     pub fn find_silence_cause(&self, source: &str) -> Option<&str> {
         let missing = self.missing.iter().find(|missing| missing.source == source);
         missing.map(|missing| missing.cause.as_str())
     }
 
-    /// Returns the connectors as the workers that answer report them, sorted by name.
+    /// Returns the connectors as the responding workers report them, sorted by name.
     #[must_use]
     pub fn connectors(&self) -> Vec<ObservedConnector> {
         join_reports(self.instances.iter().flat_map(|instance| {
-            let reports = instance.status.iter().flat_map(|one| &one.connectors);
+            let reports = instance.status.iter().flat_map(|status| &status.connectors);
             reports.flatten().map(|report| (&instance.id.host, report))
         }))
     }
 
-    /// Returns the jobs of all engines, each as the first instance that answers reports it, sorted
-    /// by name.
+    /// Returns the jobs of all engines, each as the first responding instance reports it, sorted by
+    /// name.
     #[must_use]
     pub fn jobs(&self) -> Vec<&JobReport> {
         let statuses = self.instances.iter().flat_map(|instance| &instance.status);
@@ -86,8 +84,8 @@ impl ClusterSnapshot {
         self.topics.iter().flat_map(|topic| &topic.partitions)
     }
 
-    /// Whether no group can be missing: all sources answer, or at least the leaders of the topics
-    /// that store groups.
+    /// Whether the list of groups is complete: all sources respond, or at least the leaders of the
+    /// internal topics that store groups.
     #[must_use]
     pub fn has_all_groups(&self) -> bool {
         let mut internal = self.topics.iter().filter(|topic| topic.is_internal);
@@ -99,11 +97,11 @@ impl ClusterSnapshot {
 /// A host with its present usage and its recent CPU load.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostSnapshot {
-    /// Its name.
+    /// The host's name.
     pub name: HostName,
-    /// Its usage in the last second; `None` if it does not answer.
+    /// The host's usage in the last second; `None` if it does not respond.
     pub usage: Option<HostUsage>,
-    /// The busy fraction of its CPU in each of the last 60 samples, the oldest first.
+    /// The busy fraction of the host's CPU in each of the last 60 samples, the oldest first.
     pub cpu_history: Vec<f64>,
     /// The age of `usage`; zero without one.
     #[serde(skip)]
@@ -111,7 +109,7 @@ pub struct HostSnapshot {
 }
 
 impl HostSnapshot {
-    /// Returns the mean busy fraction of its CPU in the last minute; `None` if it does not answer.
+    /// Returns the host's mean CPU busy fraction in the last minute; `None` if it does not respond.
     #[must_use]
     pub fn mean_cpu_fraction(&self) -> Option<f64> {
         let sum: f64 = self.cpu_history.iter().sum();
@@ -124,24 +122,24 @@ impl HostSnapshot {
 /// An instance as it was last sampled.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct InstanceSnapshot {
-    /// Its ID.
+    /// The instance's ID.
     pub id: InstanceId,
-    /// Its processes; `None` if its host does not answer.
+    /// The usage of the instance's processes; `None` if its host does not respond.
     pub process: Option<ProcessUsage>,
-    /// Its gauges, and the rates of its counters as `NAME/s`.
+    /// The instance's gauges, and the rates of its counters as `NAME/s`.
     pub metrics: IndexMap<String, f64>,
-    /// The highest normal values of its gauges.
+    /// The alert thresholds of the instance's gauges, by name.
     pub limits: IndexMap<String, f64>,
-    /// Its numbers that Prometheus gets under their own names.
+    /// The metrics that are exported to Prometheus under their original names.
     #[serde(skip)]
     pub exported: IndexMap<String, f64>,
-    /// Its role and health; `None` unless they are sampled and its processes run.
+    /// The instance's role and health; `None` unless statuses are sampled and its processes run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<InstanceStatus>,
 }
 
 impl InstanceSnapshot {
-    /// Creates the snapshot of an instance of which nothing is known.
+    /// Creates the snapshot of an instance that has not been sampled.
     #[must_use]
     pub fn unsampled(id: InstanceId) -> Self {
         Self {
@@ -154,7 +152,7 @@ impl InstanceSnapshot {
         }
     }
 
-    /// Whether its host answers, and its processes run and are not frozen.
+    /// Whether the instance's host responds, and its processes run and are not frozen.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.process
@@ -162,20 +160,20 @@ impl InstanceSnapshot {
     }
 }
 
-/// The samples of one host and of its instances, and which of them do not answer.
+/// The samples of one host and of its instances, and which of them do not respond.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostReport {
     /// The host.
     pub host: HostSnapshot,
-    /// Its instances.
+    /// The instances on the host.
     pub instances: Vec<InstanceSnapshot>,
-    /// Those of the host and its instances that do not answer.
+    /// The sources that do not respond: the host itself, or some of its instances.
     pub missing: Vec<MissingSource>,
 }
 
 /// Samples a cluster in background tasks, until it is dropped.
 ///
-/// A new one samples nothing. Each `watch_…` method adds sources.
+/// A new collector samples nothing. Each `watch_…` method adds sources.
 #[derive(Default)]
 pub struct Collector {
     hosts: Vec<Arc<HostSampler>>,
@@ -189,7 +187,7 @@ pub struct Collector {
 impl Collector {
     /// Starts to sample all observed hosts, and the metrics of their instances.
     ///
-    /// A host that is unreachable now is sampled as soon as it answers.
+    /// A host that is unreachable now is sampled as soon as it responds.
     pub fn watch_hosts(&mut self, session: &Session, observed: &Observed, prober: &Prober) {
         let paths = host_state_paths(&observed.cluster);
         let view = self.view.insert(Arc::clone(&prober.view));
@@ -238,7 +236,7 @@ impl Collector {
 
     /// Starts to sample the role and health of instances.
     ///
-    /// Call it after the hosts are watched: it covers those of them to which `prober` is connected.
+    /// Call this after the hosts are watched: it covers the hosts to which `prober` is connected.
     pub fn watch_statuses(&mut self, prober: &Prober) {
         let connected = self
             .hosts
@@ -260,12 +258,12 @@ impl Collector {
         }
     }
 
-    /// Waits until every source has answered or failed once. Most rates are still unknown then.
+    /// Waits until every source has responded or failed once. Most rates are still unknown then.
     pub async fn first_snapshot(&self) -> ClusterSnapshot {
         self.snapshot_after(1).await
     }
 
-    /// Waits until every source has failed or answered twice, which takes 5 seconds.
+    /// Waits until every source has failed or responded twice, which takes 5 seconds.
     pub async fn snapshot_with_rates(&self) -> ClusterSnapshot {
         self.snapshot_after(2).await
     }
@@ -294,7 +292,7 @@ impl Collector {
             let is_silent = host.history.current_window().is_none();
             let mut metrics = host.metrics.iter();
             host.history.has_samples_or_error(count)
-                && (is_silent || metrics.all(|one| one.history.has_samples_or_error(count)))
+                && (is_silent || metrics.all(|sampler| sampler.history.has_samples_or_error(count)))
         });
 
         let mut brokers = self.brokers.iter();
@@ -305,7 +303,7 @@ impl Collector {
             && statuses.all(|status| status.history.has_samples_or_error(1))
     }
 
-    /// Returns the last samples, without asking any host.
+    /// Returns the last samples, without contacting any host.
     #[must_use]
     pub fn snapshot(&self) -> ClusterSnapshot {
         self.snapshot_with_reports(self.report_hosts())
@@ -356,7 +354,11 @@ impl Collector {
             let id = &sampler.broker.instance;
             snapshot.brokers.push(sampler.broker.clone());
             snapshot.missing.extend(sampler.history.as_missing(id));
-            if let Some(instance) = snapshot.instances.iter_mut().find(|one| one.id == *id) {
+            if let Some(instance) = snapshot
+                .instances
+                .iter_mut()
+                .find(|sampled| sampled.id == *id)
+            {
                 add_broker_metrics(instance, sampler);
             }
         }
@@ -376,7 +378,7 @@ fn add_broker_metrics(instance: &mut InstanceSnapshot, sampler: &BrokerSampler) 
         .newest
         .keys()
         .filter_map(|id| window.rate_of(|ends| Some(*ends.get(id)? as f64)));
-    // Without any rate the total is unknown, where `sum` would make it 0.
+    // Use `reduce`, not `sum`: without any rate the total is unknown, not 0.
     if let Some(rate) = rates.reduce(|a, b| a + b) {
         instance.metrics.insert("messages/s".to_owned(), rate);
     }
@@ -387,13 +389,17 @@ fn report_host(sampler: &HostSampler) -> HostReport {
     let usage = window
         .as_ref()
         .map(|window| HostUsage::clone(&window.newest));
-    let mut missing = Vec::from_iter(sampler.history.as_missing(&sampler.host));
+    let mut missing = sampler
+        .history
+        .as_missing(&sampler.host)
+        .into_iter()
+        .collect::<Vec<_>>();
 
     let mut instances = Vec::new();
     for instance in &sampler.instances {
         let mut snapshot = InstanceSnapshot::unsampled(instance.id.clone());
 
-        // A silent host is missing as a whole, so its instances are not listed too.
+        // An unresponsive host is reported as a whole, so its instances are not listed as missing.
         if let Some(usage) = &usage {
             snapshot.process = usage.units.get(&instance.unit).copied();
 

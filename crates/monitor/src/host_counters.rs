@@ -1,7 +1,7 @@
 //! Parses the output of `sample.sh`.
 //!
 //! Most lines are `PATH:TEXT`, as `grep -H` prints them. Their fields are those of proc(5) and of
-//! the kernel's `iostats.rst`. A line that is not known is ignored.
+//! the kernel's `iostats.rst`. Unknown lines are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,9 +28,9 @@ pub(crate) struct HostCounters {
     pub page_size: f64,
     pub temperature_c: Option<f64>,
     pub board: BoardSigns,
-    /// The free space of the data folder that has the least.
+    /// The smallest free space among the data folders.
     pub disk_free: Option<f64>,
-    /// The size of that folder's file system.
+    /// The size of the file system that `disk_free` refers to.
     pub disk_size: f64,
     /// The seconds since a run renewed the cluster's lock; `None` if there is no lock.
     pub lock_age: Option<f64>,
@@ -67,7 +67,7 @@ pub(crate) struct ProcessCounters {
     pub pages: f64,
 }
 
-/// The whitespace-separated fields of a line. One that is missing is empty, or 0.
+/// The whitespace-separated fields of a line. A missing field reads as an empty string or 0.
 struct LineFields<'a>(Vec<&'a str>);
 
 impl<'a> LineFields<'a> {
@@ -108,7 +108,7 @@ impl HostCounters {
                 .extend(number.parse().map(split_device_number)),
             (["free"], _) => {
                 let free = fields.number_at(0) * fields.number_at(1);
-                if self.disk_free.is_none_or(|least| free < least) {
+                if self.disk_free.is_none_or(|smallest| free < smallest) {
                     self.disk_free = Some(free);
                     self.disk_size = fields.number_at(2) * fields.number_at(1);
                 }
@@ -122,7 +122,7 @@ impl HostCounters {
 
             (["proc", "uptime"], _) => self.uptime = fields.number_at(0),
             (["proc", "stat"], "cpu") => {
-                // The fields after the eighth are the time of guests, which the first two include.
+                // Skip the guest times after the eighth field, which user and nice already include.
                 self.cpu_total =
                     (1..=8).map(|index| fields.number_at(index)).sum::<f64>() / TICKS_PER_SECOND;
                 let idle_and_iowait = fields.number_at(4) + fields.number_at(5);
@@ -158,7 +158,7 @@ impl HostCounters {
                 process.cpu = (fields.number_at(11) + fields.number_at(12)) / TICKS_PER_SECOND;
             }
             (["proc", pid, "statm"], _) => {
-                // Resident pages, less those that belong to files.
+                // Resident pages minus file-backed pages.
                 let process = self.processes.entry((*pid).to_owned()).or_default();
                 process.pages = fields.number_at(1) - fields.number_at(2);
             }
@@ -166,14 +166,14 @@ impl HostCounters {
             ([.., link, "speed"], _) => self.limit_link_speed(link, fields.number_at(0) * 1e6),
             ([.., "temp"], _) => self.temperature_c = Some(fields.number_at(0) / 1e3),
 
-            // A container's CPU, in cgroups of version 2. A quota of `max` reads as 0.
+            // A container's CPU under cgroup v2. A quota of `max` reads as 0.
             ([.., "cpu.max"], _) => {
                 self.cgroup_quota = fields.number_at(0) / 1e6;
                 self.cgroup_period = fields.number_at(1) / 1e6;
             }
             ([.., "cpu.stat"], "usage_usec") => self.cgroup_cpu = fields.number_at(1) / 1e6,
 
-            // The same in version 1.
+            // A container's CPU under cgroup v1.
             ([.., "cpu.cfs_quota_us"], _) => self.cgroup_quota = fields.number_at(0) / 1e6,
             ([.., "cpu.cfs_period_us"], _) => self.cgroup_period = fields.number_at(0) / 1e6,
             ([.., "cpuacct.usage"], _) => self.cgroup_cpu = fields.number_at(0) / 1e9,
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_script_samples_once_for_each_line_whatever_is_missing() {
+    fn script_prints_one_sample_per_input_line_despite_missing_files() {
         for test in ShellTest::in_each_shell() {
             let own_pid = std::process::id().to_string();
             test.write("units/live/pid", &format!("{own_pid} 1\n"));
@@ -247,7 +247,7 @@ mod tests {
                     && counters.lock_age.is_some_and(|age| age < 60.0),
                 "{output}"
             );
-            assert_eq!(Vec::from_iter(counters.processes.keys()), [&own_pid]);
+            assert_eq!(counters.processes.keys().collect::<Vec<_>>(), [&own_pid]);
             assert!(counters.units["absent"].is_empty());
         }
     }

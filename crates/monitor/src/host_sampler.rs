@@ -1,7 +1,7 @@
 //! Samples one host, and the metrics of its instances.
 //!
 //! One script keeps running on the host, since a new SSH session with `sudo` costs far more than a
-//! sample. It prints the counters once for each line that it is sent.
+//! sample. The script prints the counters once for each line on its stdin.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use sdtd_host::{HostError, InteractiveScript, RemoteHost};
 use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_plan::view::cluster_description::RoleMetrics;
+use sdtd_plan::RoleMetrics;
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::fleet::HostConnector;
 use sdtd_run::verify::Prober;
@@ -25,16 +25,16 @@ use crate::host_usage::HostUsage;
 use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
 use crate::service_metrics::MetricsSampler;
 
-/// The samples that are kept of a host: one minute.
+/// The number of samples kept per host: one minute.
 const HISTORY_LENGTH: usize = 60;
 /// How long a sample may take before the host is reported as missing.
-const DEADLINE: Duration = Duration::from_secs(3);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the first sample may take, which includes the start of `sudo` and the shell.
-const START_DEADLINE: Duration = Duration::from_secs(15);
-/// How long the script runs before its host ends it; it is then started again.
+const FIRST_SAMPLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the script runs before the host terminates it; it is then restarted.
 const SCRIPT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// How a host knows the processes of its instances.
+/// How the processes of a host's instances are found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProcessTracking {
     /// By systemd units.
@@ -72,9 +72,10 @@ impl HostSampler {
             metrics.extend(specs.map(|spec| MetricsSampler::new(instance, spec)));
         }
 
-        let tracking = match view.roots.contains_key(host) {
-            true => ProcessTracking::PidFiles,
-            false => ProcessTracking::Systemd,
+        let tracking = if view.roots.contains_key(host) {
+            ProcessTracking::PidFiles
+        } else {
+            ProcessTracking::Systemd
         };
         Self {
             script: board_function(view, host)
@@ -89,7 +90,10 @@ impl HostSampler {
     /// Samples the host and its instances' metrics. The prober must be connected to the host.
     pub async fn sample_forever(self: Arc<Self>, prober: Prober) {
         let remote = &prober.connected_hosts[&self.host];
-        let metrics = self.metrics.iter().map(|one| one.sample_forever(&prober));
+        let metrics = self
+            .metrics
+            .iter()
+            .map(|sampler| sampler.sample_forever(&prober));
         tokio::join!(self.sample_usage_forever(remote), join_all(metrics));
     }
 
@@ -100,9 +104,10 @@ impl HostSampler {
             self.history.record_host_error(&error);
             tokio::time::sleep(FAST_INTERVAL).await;
 
-            // The script also ends on a good connection, at the end of its lifetime.
-            let answer = remote.run_script(":", DEADLINE, &mut |_| {}).await;
-            if answer.is_err_and(|error| error.is_out_of_reach())
+            // The script also exits when its lifetime ends, so test the connection before
+            // reconnecting.
+            let ping = remote.run_script(":", SAMPLE_TIMEOUT, &mut |_| {}).await;
+            if ping.is_err_and(|error| error.is_out_of_reach())
                 && let Err(error) = remote.reconnect().await
             {
                 debug!(host = %self.host, %error, "could not reconnect");
@@ -112,8 +117,8 @@ impl HostSampler {
 
     /// Waits for `work` however long it takes, and marks the host as missing after `deadline`.
     ///
-    /// There is no need to give up: an overloaded host answers late, and SSH ends the connection to
-    /// a dead one.
+    /// There is no need to cancel: an overloaded host responds late, and SSH closes the connection
+    /// to a dead host.
     async fn mark_missing_if_late<T>(
         &self,
         work: impl Future<Output = T>,
@@ -138,16 +143,16 @@ impl HostSampler {
             .await?;
         let mut script = script.ok_or_else(script_ended)?;
         let mut previous = self
-            .mark_missing_if_late(read_counters(&mut script), START_DEADLINE)
+            .mark_missing_if_late(read_counters(&mut script), FIRST_SAMPLE_TIMEOUT)
             .await?;
 
-        // Usage is the difference of two samples, so the second must not follow at once.
+        // Usage is the difference of two samples, so skip the timer's immediate first tick.
         let mut timer = sampling_timer(FAST_INTERVAL);
         timer.reset();
         loop {
             timer.tick().await;
             let counters = self
-                .mark_missing_if_late(read_counters(&mut script), DEADLINE)
+                .mark_missing_if_late(read_counters(&mut script), SAMPLE_TIMEOUT)
                 .await?;
             if let Some(usage) = HostUsage::between(&previous, &counters) {
                 self.history.record_result(Ok(usage));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_host::LEASE;
+use sdtd_host::lock::LEASE;
 
 use crate::board::BoardSigns;
 use crate::host_counters::{DiskCounters, HostCounters};
@@ -22,23 +22,23 @@ pub struct HostUsage {
     pub memory_total_bytes: u64,
     /// The fraction of time in which the busiest data disk had requests.
     pub disk_busy: f64,
-    /// What was written to that disk.
+    /// The write throughput of the busiest data disk.
     pub disk_write_bytes_per_s: f64,
-    /// The free space of the data folder that has the least.
+    /// The smallest free space among the data folders.
     pub disk_free_bytes: Option<u64>,
-    /// The size of that folder's file system.
+    /// The size of the file system that `disk_free_bytes` refers to.
     #[serde(default)]
     pub disk_size_bytes: u64,
-    /// What the network interface with the most traffic received.
+    /// The inbound throughput of the busiest network interface.
     pub received_bytes_per_s: f64,
-    /// What that interface sent.
+    /// The outbound throughput of the busiest network interface.
     pub sent_bytes_per_s: f64,
-    /// The speed of that interface, or the rate of its traffic shaping; `None` if unknown, as with
-    /// Wi-Fi.
+    /// The speed of the busiest network interface, or its traffic shaping rate; `None` if unknown,
+    /// as with Wi-Fi.
     pub link_bytes_per_s: Option<f64>,
     /// The temperature in degrees Celsius, if the host has a sensor.
     pub temperature_c: Option<f64>,
-    /// What its kernel says about the machine's health; at most 30 seconds old.
+    /// The host's hardware health, as its kernel reports it; at most 30 seconds old.
     #[serde(default)]
     pub board: BoardSigns,
     /// Whether a run of sdtd holds the cluster's lock on this host.
@@ -53,11 +53,11 @@ pub struct HostUsage {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProcessState {
-    /// They run.
+    /// The processes are running.
     Running,
-    /// At least one is stopped, as by SIGSTOP.
+    /// At least one process is stopped, as by SIGSTOP.
     Frozen,
-    /// There is none.
+    /// The instance has no process.
     #[default]
     Down,
 }
@@ -65,11 +65,11 @@ pub enum ProcessState {
 /// The state, CPU and memory of all processes of an instance together.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct ProcessUsage {
-    /// Whether they run.
+    /// Whether the processes are running, frozen or gone.
     pub state: ProcessState,
-    /// The cores that they used; 1 is one core.
+    /// The CPU usage of the processes; 1 is one full core.
     pub cpu_cores: f64,
-    /// Their anonymous memory.
+    /// The anonymous memory of the processes.
     pub memory_bytes: u64,
 }
 
@@ -141,15 +141,15 @@ fn data_disks(counters: &HostCounters) -> impl Iterator<Item = (&(u64, u64), &Di
         .data_devices
         .iter()
         .any(|device| counters.disks.contains_key(device));
-    counters
-        .disks
-        .iter()
-        .filter(move |(device, disk)| match are_known {
-            true => counters.data_devices.contains(device),
-            false => !["loop", "ram", "zram"]
+    counters.disks.iter().filter(move |(device, disk)| {
+        if are_known {
+            counters.data_devices.contains(device)
+        } else {
+            !["loop", "ram", "zram"]
                 .iter()
-                .any(|prefix| disk.name.starts_with(prefix)),
-        })
+                .any(|prefix| disk.name.starts_with(prefix))
+        }
+    })
 }
 
 fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -> ProcessUsage {
@@ -167,9 +167,10 @@ fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -
         let earlier = before.processes.get(pid).unwrap_or(process);
         sum.cpu_cores += (process.cpu - earlier.cpu).max(0.0) / (after.uptime - before.uptime);
         sum.memory_bytes += (process.pages * after.page_size) as u64;
-        sum.state = match process.state == "T" || sum.state == ProcessState::Frozen {
-            true => ProcessState::Frozen,
-            false => ProcessState::Running,
+        sum.state = if process.state == "T" || sum.state == ProcessState::Frozen {
+            ProcessState::Frozen
+        } else {
+            ProcessState::Running
         };
     }
     sum
@@ -179,8 +180,8 @@ fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -
 mod tests {
     use super::*;
 
-    /// Returns the counters of a Raspberry Pi after `n` times two seconds of steady load, with more
-    /// lines.
+    /// Returns the counters of a Raspberry Pi after `2 * n` seconds of steady load, with the extra
+    /// lines `more`.
     fn counters(n: u32, more: &str) -> HostCounters {
         let text = format!(
             "page:16384\ndevice:45826\nfree:100 4096\n/sys/class/net/eth0/speed:1000\nunit:db 7 8\nunit:web 9\n\
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn usage_is_that_of_the_data_disk_and_the_real_link() {
+    fn usage_ignores_non_data_disks_and_loopback() {
         let usage = HostUsage::between(&counters(1, ""), &counters(2, "")).unwrap();
         assert_eq!(
             (usage.cpu, usage.disk_busy, usage.disk_write_bytes_per_s),

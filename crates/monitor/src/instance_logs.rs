@@ -5,16 +5,17 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 
-use sdtd_host::read_log_function;
+use sdtd_host::{HostError, read_log_function};
 use sdtd_model::format::shell::quote;
+use sdtd_model::id::HostName;
 use sdtd_plan_model::InstanceView;
-use sdtd_run::exec::log_excerpt::{compile_patterns, select_log_lines};
+use sdtd_run::exec::{compile_patterns, select_log_lines};
 use sdtd_run::verify::Prober;
 
-/// How many times more lines of a log are read than are shown: most of them may be left by probes.
+/// The factor by which more log lines are read than shown, since probes may cause most lines.
 pub const READ_FACTOR: usize = 20;
-/// How long a host may take to answer.
-const DEADLINE: Duration = Duration::from_secs(3);
+/// The timeout of a script on a host.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The results that systemd records for a unit (`Result` in org.freedesktop.systemd1(5)), each with
 /// its sentence.
@@ -31,7 +32,7 @@ pub const EXIT_CAUSES: [(&str, &str); 5] = [
 pub struct ExitDiagnosis {
     /// A sentence of [`EXIT_CAUSES`]; `None` if unknown, as on hosts without systemd.
     pub cause: Option<String>,
-    /// The last errors and warnings of its log, or else its last lines.
+    /// The last errors and warnings of the instance's log, or else its last lines.
     pub log: Vec<String>,
 }
 
@@ -56,15 +57,26 @@ pub fn log_tail_script(instance: &InstanceView, lines: usize) -> String {
     )
 }
 
+/// Why the log of an instance could not be fetched.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    /// The host is not connected, or timed out.
+    #[error("{0} does not answer")]
+    NoResponse(HostName),
+    /// The script could not be run.
+    #[error(transparent)]
+    Host(#[from] HostError),
+}
+
 /// Fetches the last `count` lines of an instance's log, without those that sdtd's probes cause.
 ///
 /// # Errors
-/// A sentence that says why the host did not answer within 3 seconds.
+/// A user-facing reason, if the host did not respond within 3 seconds.
 pub async fn fetch_log_lines(
     prober: &Prober,
     instance: &InstanceView,
     count: usize,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, LogError> {
     let role = prober.view.role_view(&instance.id);
     let hidden = compile_patterns(role.map_or(&[], |role| &role.hidden_log_lines));
     let factor = if hidden.is_empty() { 1 } else { READ_FACTOR };
@@ -76,9 +88,9 @@ pub async fn fetch_log_lines(
     Ok(lines.split_off(lines.len().saturating_sub(count)))
 }
 
-/// Asks systemd how an instance ended, and picks a few telling lines of its log.
+/// Queries systemd for how an instance exited, and selects a few relevant lines of its log.
 ///
-/// What the host does not answer is left out.
+/// A part is omitted if the host does not respond to its query.
 pub async fn diagnose_exit(prober: &Prober, instance: &InstanceView) -> ExitDiagnosis {
     let cause = fetch_exit_cause(prober, instance).await;
     let log = fetch_log_lines(prober, instance, 50)
@@ -117,17 +129,16 @@ async fn fetch_script_output(
     prober: &Prober,
     instance: &InstanceView,
     script: &str,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, LogError> {
     let host = &instance.id.host;
-    let silence = format!("{host} does not answer");
-    let remote = prober.connected_hosts.get(host).ok_or(&silence)?;
+    let no_response = || LogError::NoResponse(host.clone());
+    let remote = prober.connected_hosts.get(host).ok_or_else(no_response)?;
 
     let mut lines = Vec::new();
     let mut keep_line = |line: &str| lines.push(line.to_owned());
-    let run = remote.run_script(script, DEADLINE, &mut keep_line);
-    tokio::time::timeout(DEADLINE, run)
+    let run = remote.run_script(script, SCRIPT_TIMEOUT, &mut keep_line);
+    tokio::time::timeout(SCRIPT_TIMEOUT, run)
         .await
-        .or(Err(silence))?
-        .map_err(|error| error.to_string())?;
+        .map_err(|_| no_response())??;
     Ok(lines)
 }

@@ -1,6 +1,6 @@
-//! Recognizes a power cut that hit several hosts at once, and says which writes it may have cost.
+//! Detects a power cut that hit several hosts simultaneously, and reports which writes may be lost.
 //!
-//! Units note at their start that their last stop never happened (`templates/_lib/track-boots.sh`).
+//! Units record an unclean shutdown when they start (`templates/_lib/track-boots.sh`).
 //! A cut of a minority is not reported: replicas on the other hosts have all acknowledged writes.
 
 use std::collections::BTreeSet;
@@ -19,14 +19,14 @@ const MAX_CLOCK_SKEW_S: u64 = 2;
 /// How many hosts a report names before it only counts them.
 const MAX_NAMED_HOSTS: usize = 5;
 
-/// A power cut of several hosts at once.
+/// A simultaneous power cut of several hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PowerCut {
-    /// The names of the hosts, for people.
+    /// The names of the affected hosts, formatted for messages.
     pub hosts: String,
-    /// The last write that has survived, in seconds since 1970.
+    /// The Unix time of the last write that survived.
     pub last_write: u64,
-    /// Its times and what it may have cost, for people.
+    /// A user-facing description of the power cut's times and possible data loss.
     pub description: String,
 }
 
@@ -36,22 +36,26 @@ pub(crate) fn find_power_cut(
     view: &ClusterView,
     outages: &[(&HostName, HostOutage)],
 ) -> Option<PowerCut> {
-    // Intervals that overlap all include the beginning of one of them.
+    // Overlapping intervals all contain the start of one of them, so only starts need testing.
     let at = |time: u64| {
-        let includes = move |one: &HostOutage| {
-            (one.last_write..=one.back_at + MAX_CLOCK_SKEW_S).contains(&time)
+        let includes = move |outage: &HostOutage| {
+            (outage.last_write..=outage.back_at + MAX_CLOCK_SKEW_S).contains(&time)
         };
-        outages.iter().filter(move |(_, one)| includes(one))
+        outages.iter().filter(move |(_, outage)| includes(outage))
     };
     let beginnings = outages.iter().map(|(_, outage)| outage.last_write);
     let time = beginnings.max_by_key(|time| (at(*time).count(), *time))?;
     let hosts: BTreeSet<&HostName> = at(time).map(|(host, _)| *host).collect();
-    let outage = at(time).map(|(_, one)| *one).reduce(HostOutage::merge)?;
+    let outage = at(time)
+        .map(|(_, outage)| *outage)
+        .reduce(HostOutage::merge)?;
 
     let mut losses = Vec::new();
     for role in &view.roles {
         let members: Vec<_> = view.members_of_role(&role.role).collect();
-        let affected = members.iter().filter(|one| hosts.contains(&one.id.host));
+        let affected = members
+            .iter()
+            .filter(|member| hosts.contains(&member.id.host));
         let loss = format!(
             "{} may have lost {}",
             role.role.service, role.power_cut_loss
@@ -61,7 +65,8 @@ pub(crate) fn find_power_cut(
         }
     }
 
-    let all_hosts: BTreeSet<&HostName> = view.members.iter().map(|one| &one.id.host).collect();
+    let all_hosts: BTreeSet<&HostName> =
+        view.members.iter().map(|member| &member.id.host).collect();
     if losses.is_empty() {
         if hosts.len() * 2 <= all_hosts.len() {
             return None;
@@ -113,7 +118,10 @@ mod tests {
     }
 
     fn find(loss: &str, outages: &[(&str, u64, u64)]) -> Option<PowerCut> {
-        let names: Vec<HostName> = outages.iter().map(|one| one.0.parse().unwrap()).collect();
+        let names: Vec<HostName> = outages
+            .iter()
+            .map(|outage| outage.0.parse().unwrap())
+            .collect();
         let times = outages.iter().map(|&(_, last_write, back_at)| HostOutage {
             last_write,
             back_at,
@@ -122,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn cuts_one_after_another_are_not_reported() {
+    fn non_overlapping_outages_are_not_reported() {
         let outages = [("h1", 100, 150), ("h2", 200, 250), ("h3", 300, 350)];
         assert_eq!(find("the last seconds", &outages), None);
     }

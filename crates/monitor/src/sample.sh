@@ -1,5 +1,7 @@
-# Prints the host's counters for each line of its input; host_counters.rs reads them. A sample starts one process.
-# The caller defines `print_board`, and sets `units`, `state`, `has_pid_files`, and the absolute paths of the data folders as arguments.
+# Prints the host's counters once per line of stdin; host_counters.rs parses them. Each sample forks
+# one process.
+# The caller defines `print_board`, sets `units`, `state` and `has_pid_files`, and passes the
+# absolute paths of the data folders as arguments.
 # shellcheck shell=sh disable=SC2154,SC2086 # see above; lists of names are split on purpose
 exec 2>/dev/null
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
@@ -18,7 +20,7 @@ find_processes() {
   done
 }
 
-# Prints what changes slowly: the devices and free space of the data folders, and the speeds of links.
+# Prints the slowly changing values: the data folders' devices and free space, and link speeds.
 describe_devices() {
   stat -L -c 'device:%d' "$@"
   stat -f -c 'free:%a %S %b' "$@"
@@ -26,7 +28,7 @@ describe_devices() {
   tc qdisc show
 }
 
-# A folder that does not exist yet, or that this user may not look into, counts as the nearest one above it.
+# Replace a folder that is missing or inaccessible with its nearest existing ancestor.
 for folder; do
   while [ -n "$folder" ] && [ ! -e "$folder" ]; do folder=${folder%/*}; done
   shift
@@ -35,12 +37,14 @@ done
 
 count=0
 while read -r _; do
-  [ $((count % 10)) != 0 ] || devices=$(describe_devices "$@")
-  [ $((count % 30)) != 0 ] || board=$(print_board)
+  if [ $((count % 10)) = 0 ]; then devices=$(describe_devices "$@"); fi
+  if [ $((count % 30)) = 0 ]; then board=$(print_board); fi
   count=$((count + 1))
   files='' lines=''
-  # Only while a run of sdtd has the cluster's lock: the seconds since it was renewed.
-  [ ! -e "$state/lock/owner" ] || lines="lock:$(($(date +%s) - $(stat -c %Y "$state/lock/owner" || echo 0)))"
+  # While a run of sdtd holds the cluster's lock, report the seconds since its last renewal.
+  if [ -e "$state/lock/owner" ]; then
+    lines="lock:$(($(date +%s) - $(stat -c %Y "$state/lock/owner" || echo 0)))"
+  fi
   for unit in $units; do
     find_processes "$unit"
     lines="$lines

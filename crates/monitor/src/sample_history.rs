@@ -1,6 +1,6 @@
-//! Ring buffers for the samples of one source, and the rhythm in which they are filled.
+//! Ring buffers for the samples of one source, and the sampling intervals.
 //!
-//! A source that fails keeps its samples, but shows none of them as current until it answers again.
+//! A failing source keeps its samples, but none counts as current until it responds again.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -18,23 +18,23 @@ pub(crate) const FAST_INTERVAL: Duration = Duration::from_secs(1);
 /// seconds.
 pub(crate) const SLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns a timer that ticks at once and then after each `period`. Missed ticks are skipped.
+/// Returns a timer that ticks immediately and then after each `period`. Missed ticks are skipped.
 pub(crate) fn sampling_timer(period: Duration) -> Interval {
     let mut timer = tokio::time::interval(period);
     timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
     timer
 }
 
-/// A host, broker or instance that does not answer.
+/// A host, broker or instance that does not respond.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MissingSource {
     /// The name of the host or instance.
     pub source: String,
-    /// Why it could not be sampled.
+    /// Why the source could not be sampled.
     pub cause: String,
-    /// The seconds since its last answer; `None` if it never answered.
+    /// The seconds since the source's last response; `None` if it has never responded.
     pub silent_for_s: Option<u64>,
-    /// Whether it is a host that answers, but refuses the login or sudo.
+    /// Whether the source is a host that responds, but on which SSH authentication or sudo fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_refusal: bool,
 }
@@ -58,7 +58,7 @@ pub(crate) struct SampleWindow<T> {
     pub oldest: Arc<T>,
     pub newest: Arc<T>,
     pub newest_at: Instant,
-    /// The time between the two; 0 if there is only one sample.
+    /// The seconds between `oldest` and `newest`; 0 if there is only one sample.
     pub seconds: f64,
 }
 
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_buffer_keeps_its_size_and_hides_the_values_of_a_failing_source() {
+    fn history_is_bounded_and_has_no_window_while_failing() {
         let history = SampleHistory::new(3);
         (0..100).for_each(|number| history.record_result(Ok(number)));
         assert_eq!(history.samples(), [97, 98, 99].map(Arc::new));

@@ -11,11 +11,11 @@ use sdtd_run::verify::Prober;
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};
 
-/// The numbers in one answer of a probe, by name.
+/// The metrics in one response of a probe, by name.
 pub(crate) struct MetricsSample {
     /// The gauges and counters.
     values: IndexMap<String, f64>,
-    /// The numbers that the pattern `export` found.
+    /// The metrics that the `export` pattern matched.
     exported: IndexMap<String, f64>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct MetricsSampler {
 impl MetricsSampler {
     pub fn new(instance: &InstanceView, spec: &MetricsSpec) -> Self {
         let mut spec = spec.clone();
-        // A probe's answer is only what its pattern captures, and the metrics need the whole body.
+        // A probe returns only what its pattern captures, but the metrics need the whole body.
         if let Probe::Http { pattern, .. } = &mut spec.probe {
             pattern.get_or_insert_with(|| "(?s).*".to_owned());
         }
@@ -55,12 +55,12 @@ impl MetricsSampler {
         }
     }
 
-    /// Returns the highest normal values of its gauges, by name.
+    /// Returns the alert thresholds of the gauges, by name.
     pub fn gauge_limits(&self) -> IndexMap<String, f64> {
         self.spec.limits.clone()
     }
 
-    /// Returns the numbers that Prometheus gets under their own names; none while the probe fails.
+    /// Returns the metrics to export under their original names; empty while the probe fails.
     pub fn exported_values(&self) -> IndexMap<String, f64> {
         let window = self.history.current_window();
         window.map_or_else(IndexMap::new, |window| window.newest.exported.clone())

@@ -8,13 +8,13 @@ use sdtd_run::verify::{InstanceStatus, Prober};
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory};
 
-/// The longest pause between two samples.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// How many times as long as its probes took a healthy instance is left alone. Some probes start a
-/// program on the host.
-const PAUSE_FACTOR: u32 = 20;
+/// The maximum interval between two samples.
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
+/// The ratio of a healthy instance's probe interval to its probes' duration. Probes can be
+/// expensive: some start a program on the host.
+const INTERVAL_FACTOR: u32 = 20;
 
-/// Probes an instance's role and health again and again, and keeps the last result.
+/// Periodically probes an instance's role and health, and keeps the last result.
 pub(crate) struct StatusSampler {
     pub instance: InstanceView,
     pub history: SampleHistory<InstanceStatus>,
@@ -41,9 +41,10 @@ impl StatusSampler {
             // Probes that were slow only once, as during an election, must not delay the next ones.
             let duration = started.elapsed().min(previous_duration);
             previous_duration = started.elapsed();
-            let pause = match status.is_healthy {
-                true => (duration * PAUSE_FACTOR).clamp(SLOW_INTERVAL, LONGEST_PAUSE),
-                false => SLOW_INTERVAL,
+            let pause = if status.is_healthy {
+                (duration * INTERVAL_FACTOR).clamp(SLOW_INTERVAL, MAX_INTERVAL)
+            } else {
+                SLOW_INTERVAL
             };
 
             self.history.record_result(Ok(status));

@@ -1,4 +1,4 @@
-//! Alerts, the timeline and Prometheus' metrics of made-up snapshots.
+//! Tests of alerts, the timeline and Prometheus metrics, on synthetic snapshots.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::prometheus::format_metrics;
 use crate::timeline::{ClusterTimeline, TransitionKind};
 use crate::*;
 
-/// Returns a healthy cluster: two hosts with a broker each, one partition, and a group that keeps up.
+/// Returns a healthy cluster: two hosts with a broker each, one partition, and a group that keeps
+/// up with its topic.
 fn healthy_snapshot() -> ClusterSnapshot {
     let mut snapshot = ClusterSnapshot::default();
     for (id, host) in [(1, "a"), (2, "b")] {
@@ -169,7 +170,7 @@ fn a_restart_loop_is_one_alert() {
 }
 
 #[test]
-fn a_disk_that_shrinks_for_half_an_hour_is_extrapolated() {
+fn free_disk_space_is_extrapolated_after_half_an_hour() {
     let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
     for (time, free, count) in [(0, 390, 0), (1000, 380, 0), (2000, 370, 1), (5000, 369, 0)] {
         set_free_bytes(&mut snapshot, free);
@@ -178,7 +179,8 @@ fn a_disk_that_shrinks_for_half_an_hour_is_extrapolated() {
     }
 }
 
-/// Returns the times at which the alert for a group begins or ends, if 10 messages a second are written for 5 hours.
+/// Returns the times at which a group's lag alert fires or resolves, while 10 messages per second
+/// are produced for 5 hours.
 fn list_lag_changes(step_s: usize, committed_at: fn(i64) -> i64) -> Vec<i64> {
     let (mut snapshot, mut tracker, mut changes) =
         (healthy_snapshot(), AlertTracker::default(), Vec::new());
@@ -228,7 +230,7 @@ fn a_running_group_that_is_stuck_in_one_partition_falls_behind() {
 }
 
 #[test]
-fn a_group_falls_behind_however_seldom_it_commits_or_is_checked() {
+fn lag_alert_is_independent_of_commit_and_poll_intervals() {
     for step_s in [5, 307] {
         assert_eq!(
             list_lag_changes(step_s, |time| time / 30 * 300),
@@ -249,7 +251,7 @@ fn a_group_falls_behind_however_seldom_it_commits_or_is_checked() {
 }
 
 #[test]
-fn the_timeline_has_restarts_elections_and_gaps_in_fixed_memory() {
+fn timeline_is_bounded_and_records_stops_elections_and_gaps() {
     let (mut snapshot, mut timeline) = (healthy_snapshot(), ClusterTimeline::default());
     (0..1000).for_each(|time| timeline.add_snapshot(&snapshot, time));
     assert_eq!(
@@ -271,12 +273,11 @@ fn the_timeline_has_restarts_elections_and_gaps_in_fixed_memory() {
             is_refusal: false,
         }));
     timeline.add_snapshot(&snapshot, 1000);
-    let kinds = Vec::from_iter(
-        timeline
-            .transitions
-            .iter()
-            .map(|transition| transition.kind),
-    );
+    let kinds = timeline
+        .transitions
+        .iter()
+        .map(|transition| transition.kind)
+        .collect::<Vec<_>>();
     assert_eq!(kinds, [TransitionKind::Stopped, TransitionKind::Role]);
     assert_eq!(
         (timeline.points[899].messages, timeline.points[899].lag),
@@ -285,7 +286,7 @@ fn the_timeline_has_restarts_elections_and_gaps_in_fixed_memory() {
 }
 
 #[test]
-fn metrics_have_the_exporters_names_and_no_unknown_values() {
+fn metrics_use_exporter_names_and_omit_unknown_values() {
     let text = format_metrics(&healthy_snapshot());
     for line in [
         "bus_brokers 2",

@@ -22,7 +22,7 @@ const EVENT_CAPACITY: usize = 100;
 pub struct ChartPoint {
     /// The time in seconds since 1970.
     pub time: u64,
-    /// The new messages per second in the users' partitions whose leaders answer.
+    /// The new messages per second in non-internal partitions whose leaders respond.
     pub messages: Option<u64>,
     /// The sum of the lags of all groups; `None` if one of them is unknown.
     pub lag: Option<i64>,
@@ -76,7 +76,7 @@ impl ChartPoint {
     }
 }
 
-/// Combines one value of each host that answers; `None` if no host does.
+/// Combines one value of each responding host; `None` if no host responds.
 fn combine_hosts(
     snapshot: &ClusterSnapshot,
     value_of: fn(&HostUsage) -> f64,
@@ -93,15 +93,15 @@ fn combine_hosts(
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TransitionKind {
-    /// Its processes run again.
+    /// The instance's processes run again.
     Started,
-    /// Its processes ended.
+    /// The instance's processes have exited.
     Stopped,
-    /// Its processes were stopped by a signal.
+    /// The instance's processes were stopped by a signal.
     Frozen,
-    /// Its host stopped answering.
+    /// The instance's host has stopped responding.
     Lost,
-    /// It has another role, as after an election.
+    /// The instance has a new role, as after an election.
     Role,
 }
 
@@ -115,7 +115,8 @@ impl TransitionKind {
         Self::Role,
     ];
 
-    /// Returns its sentence, with `{subject}` for the instance and `{role}` for the new role.
+    /// Returns the message template, with `{subject}` for the instance and `{role}` for its new
+    /// role.
     #[must_use]
     pub fn sentence(self) -> &'static str {
         match self {
@@ -131,13 +132,13 @@ impl TransitionKind {
 /// A change of an instance's state or role, with its time.
 #[derive(Debug, Clone)]
 pub struct InstanceTransition {
-    /// When it was seen, in seconds since 1970.
+    /// The Unix time at which the transition was observed.
     pub time: u64,
     /// What happened.
     pub kind: TransitionKind,
     /// The instance.
     pub instance: InstanceId,
-    /// Its last known role.
+    /// The instance's last known role.
     pub role: String,
 }
 
@@ -164,7 +165,7 @@ impl ClusterTimeline {
         }
 
         for instance in &snapshot.instances {
-            // Before its host's first sample nothing is known of an instance, but it is not lost.
+            // Before its host's first sample, an instance is unknown, not lost.
             let silence = snapshot.find_silence_cause(instance.id.host.as_str());
             if instance.process.is_some() || silence.is_some() {
                 self.add_transitions(instance, time);
@@ -219,7 +220,7 @@ impl ClusterTimeline {
             && !matches!(status.role.as_str(), "" | "-")
             && status.role != *role
         {
-            // The first role that is seen is no change.
+            // The first observed role is not a transition.
             if !role.is_empty() {
                 kinds.push(TransitionKind::Role);
             }

@@ -1,7 +1,7 @@
 //! Combines the samples of all brokers into topics and consumer groups with rates and lags.
 //!
 //! A broker knows the offsets of the partitions that it leads, and the groups that it coordinates.
-//! A value is `None` if a broker that it depends on does not answer.
+//! A value is `None` if a broker that it depends on does not respond.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,39 +17,39 @@ use sdtd_driver::{PartitionInfo, TopicInfo};
 use crate::broker_sampler::BrokerSampler;
 use crate::sample_history::SampleWindow;
 
-/// The seconds of new messages by which a consumer that keeps up can seem to lag. Most commit every
-/// 5 seconds what they had read a poll earlier, and its offsets and the ends are sampled apart.
+/// The apparent lag of a consumer that keeps up, in seconds of new messages. Most consumers commit
+/// the previous poll every 5 seconds, and committed and end offsets are sampled at different times.
 const COMMIT_DELAY_S: f64 = 12.0;
-/// How much faster than messages arrive a group must read for a forecast. The rate of its commits
-/// is too uneven to tell less.
-const CLEARLY_FASTER: f64 = 1.1;
+/// The minimum ratio of a group's read rate to the write rate for a catch-up forecast. Commit rates
+/// are too noisy to detect a smaller difference.
+const MIN_CATCH_UP_RATIO: f64 = 1.1;
 
 /// A topic with its size, its rate of new messages, and its partitions.
 #[derive(Debug, Clone, Serialize)]
 pub struct TopicSnapshot {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Whether it belongs to the service rather than to users.
+    /// Whether the topic is internal to the service.
     pub is_internal: bool,
-    /// The offsets between start and end; more than the messages if the topic is compacted.
+    /// The sum of end minus start offsets; more than the message count if the topic is compacted.
     pub messages: Option<i64>,
     /// The rate of new messages over the last 3 seconds.
     pub messages_per_s: Option<f64>,
-    /// The size of all its replicas.
+    /// The size of all replicas of the topic.
     pub disk_bytes: Option<u64>,
-    /// Its partitions.
+    /// The topic's partitions.
     pub partitions: Vec<PartitionSnapshot>,
 }
 
 /// A partition with its health, its stored offsets and its rate of new messages.
 #[derive(Debug, Clone, Serialize)]
 pub struct PartitionSnapshot {
-    /// Its index, leader and replicas.
+    /// The partition's index, leader and replicas.
     #[serde(flatten)]
     pub info: PartitionInfo,
-    /// Whether all its replicas are in sync, and on brokers that answer.
+    /// Whether all replicas are in the ISR and on responding brokers.
     pub is_healthy: bool,
-    /// The offsets of its stored messages.
+    /// The partition's log start offset and end offset.
     pub offsets: Option<Range<i64>>,
     /// The rate of new messages over the last 3 seconds.
     pub messages_per_s: Option<f64>,
@@ -58,21 +58,21 @@ pub struct PartitionSnapshot {
 /// A consumer group with its members, its lag, and how fast it catches up.
 #[derive(Debug, Clone, Serialize)]
 pub struct GroupSnapshot {
-    /// Its name.
+    /// The group's name.
     pub name: String,
-    /// Its state in the service's terms.
+    /// The group's state, in the service's terms.
     pub state: String,
-    /// Its members.
+    /// The group's members.
     pub members: Vec<GroupMember>,
-    /// The unread messages in its partitions; also `None` without any partition.
+    /// The group's total lag; `None` if it is unknown or the group has no partition.
     pub lag: Option<i64>,
-    /// How fast its committed offsets advance.
+    /// How fast the group's committed offsets advance.
     pub read_per_s: Option<f64>,
-    /// How fast messages arrive in those partitions.
+    /// How fast messages arrive in the group's partitions.
     pub written_per_s: Option<f64>,
-    /// The seconds until it has caught up at these rates; also `None` if the lag does not shrink.
+    /// The seconds until the group catches up at these rates; `None` if the lag does not shrink.
     pub catch_up_s: Option<f64>,
-    /// All partitions of the topics in which it has an offset or an assignment.
+    /// All partitions of the topics in which the group has a committed offset or an assignment.
     pub partitions: Vec<GroupPartition>,
 }
 
@@ -88,8 +88,8 @@ pub struct GroupPartition {
     pub end: Option<i64>,
     /// The stored messages from the group's offset on; all of them if it has none.
     pub lag: Option<i64>,
-    /// Whether the group's offset is beyond the end, since the partition has lost messages. That
-    /// takes two samples: offset and end are not read at the same moment.
+    /// Whether the committed offset is beyond the end offset, because the partition has lost
+    /// messages. Detection needs two samples, since the two offsets are not read atomically.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_beyond_end: bool,
     /// How fast the group's offset advances.
@@ -97,11 +97,12 @@ pub struct GroupPartition {
 }
 
 impl GroupSnapshot {
-    /// Whether an offset is above the sampled end. Only a second sample tells if it really is.
+    /// Whether a committed offset is above the sampled end offset. Only a second sample confirms
+    /// it.
     #[must_use]
     pub fn may_be_beyond_end(&self) -> bool {
         let mut partitions = self.partitions.iter();
-        partitions.any(|one| one.end.is_some() && one.committed > one.end)
+        partitions.any(|partition| partition.end.is_some() && partition.committed > partition.end)
     }
 
     /// Returns the names of the topics that the group reads, sorted.
@@ -117,10 +118,10 @@ impl GroupSnapshot {
     }
 }
 
-/// The recent samples of all brokers that answer.
+/// The recent samples of all responding brokers.
 pub(crate) struct BrokerWindows {
     answering: BTreeSet<i32>,
-    /// The broker with the newest sample is first, so its word counts where two disagree.
+    /// The full samples, newest first, so that the newest wins where two brokers disagree.
     full: Vec<SampleWindow<BrokerSample>>,
     end_offsets: Vec<SampleWindow<PartitionOffsets>>,
 }
@@ -222,7 +223,7 @@ impl BrokerWindows {
         }
     }
 
-    /// Returns the groups of all coordinators that answer, sorted by name.
+    /// Returns the groups of all responding coordinators, sorted by name.
     pub fn build_group_snapshots(&self) -> Vec<GroupSnapshot> {
         let mut groups = BTreeMap::new();
         for window in &self.full {
@@ -253,7 +254,7 @@ impl BrokerWindows {
             let read = match (before, committed) {
                 (Some(Some(before)), Some(now)) if now >= before => Some(now - before),
                 (Some(None), None) => Some(0),
-                // Its offset was reset, or is new: that says nothing about its speed.
+                // The offset was reset or is new, so the read rate is unknown.
                 _ => None,
             };
 
@@ -275,23 +276,29 @@ impl BrokerWindows {
 
         let lag: Option<i64> = partitions.iter().map(|partition| partition.lag).sum();
         let lag = lag.filter(|_| !partitions.is_empty());
-        let read_per_s: Option<f64> = partitions.iter().map(|one| one.read_per_s).sum();
-        let written_per_s: Option<f64> =
-            partitions.iter().map(|one| self.write_rate(&one.id)).sum();
+        let read_per_s: Option<f64> = partitions
+            .iter()
+            .map(|partition| partition.read_per_s)
+            .sum();
+        let written_per_s: Option<f64> = partitions
+            .iter()
+            .map(|partition| self.write_rate(&partition.id))
+            .sum();
 
         let is_running = !group.members.is_empty() || read_per_s.is_some_and(|read| read > 0.0);
-        // Each partition by itself: a busy one must not hide one that is stuck.
-        let keeps_up = partitions.iter().all(|one| {
-            let allowed = self.write_rate(&one.id).unwrap_or(0.0) * COMMIT_DELAY_S;
-            one.lag.is_some_and(|lag| lag as f64 <= allowed)
+        // Check each partition separately, so that a busy partition can't hide a stuck one.
+        let keeps_up = partitions.iter().all(|partition| {
+            let allowed = self.write_rate(&partition.id).unwrap_or(0.0) * COMMIT_DELAY_S;
+            partition.lag.is_some_and(|lag| lag as f64 <= allowed)
         });
-        let is_stuck = (partitions.iter()).any(|one| one.committed.is_none() && one.lag > Some(0));
+        let is_stuck = (partitions.iter())
+            .any(|partition| partition.committed.is_none() && partition.lag > Some(0));
         let catch_up_s = match (lag, read_per_s, written_per_s) {
-            _ if partitions.iter().any(|one| one.is_beyond_end) => None,
+            _ if partitions.iter().any(|partition| partition.is_beyond_end) => None,
             (Some(0), ..) => Some(0.0),
             (Some(_), ..) if is_running && keeps_up => Some(0.0),
             (Some(lag), Some(read), Some(written))
-                if !is_stuck && read > written * CLEARLY_FASTER =>
+                if !is_stuck && read > written * MIN_CATCH_UP_RATIO =>
             {
                 Some(lag as f64 / (read - written))
             }
@@ -310,21 +317,22 @@ impl BrokerWindows {
         }
     }
 
-    /// Returns `None` if no leader of the partition answers.
+    /// Returns a partition's start and end offsets; `None` if its leader does not respond.
     fn stored_offsets(&self, id: &TopicPartition) -> Option<&Range<i64>> {
         self.full
             .iter()
             .find_map(|window| window.newest.offsets.get(id))
     }
 
-    /// Returns the offset after the newest message, if markers of transactions follow it.
+    /// Returns the offset after the newest message, if transaction markers follow that message.
     fn message_end(&self, id: &TopicPartition) -> Option<i64> {
         let mut samples = self.full.iter().map(|window| &window.newest);
         let of_leader = samples.find(|sample| sample.offsets.contains_key(id))?;
         of_leader.message_ends.get(id).copied()
     }
 
-    /// Returns the new messages per second between full samples, the span of a group's own rate.
+    /// Returns a partition's write rate between full samples, the same window as a group's read
+    /// rate.
     fn write_rate(&self, id: &TopicPartition) -> Option<f64> {
         self.full
             .iter()
@@ -334,7 +342,7 @@ impl BrokerWindows {
 
 /// Returns all partitions of the topics that a group reads.
 ///
-/// One in which it has never committed counts too: its consumer may be stuck at the first message.
+/// Partitions without a commit are included: their consumer may be stuck at the first message.
 fn list_partitions_of(group: &ConsumerGroup, topics: &[TopicInfo]) -> BTreeSet<TopicPartition> {
     let assigned = group.members.iter().flat_map(|member| &member.partitions);
     let mut ids: BTreeSet<TopicPartition> =
@@ -377,13 +385,13 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_without_a_commit_is_unread_however_busy_the_others_are() {
+    fn uncommitted_partition_counts_as_lag_despite_busy_others() {
         let group = running_group([(0, [0, 2500]), (50_000, [50_000, 2500])]);
         assert_eq!((group.lag, group.catch_up_s), (Some(2500), None));
     }
 
     #[test]
-    fn a_consumer_that_keeps_up_is_up_to_date_whenever_it_commits() {
+    fn consumer_that_keeps_up_is_caught_up_regardless_of_commit_timing() {
         // 100 messages per second; the samples fall just before or just after a commit.
         for (before, now) in [(1000, 1000), (500, 1500), (500, 999), (450, 980)] {
             let group = running_group([(before, [1000, 0]), (now, [1500, 0])]);

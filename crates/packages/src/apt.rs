@@ -1,9 +1,8 @@
 //! Downloads a distribution's package with the operator's own apt-get, for a host that can't reach
 //! its mirrors. The dependencies that the host lacks come with it.
 //!
-//! What apt-get has to know of the host comes from the host: what is installed there, which sources
-//! it has and which keys it trusts. It works in a folder of the cache, and touches nothing of this
-//! machine's own packages.
+//! The host supplies the state that apt-get needs: installed packages, sources and trusted keys.
+//! apt-get works in a directory of the cache, and does not touch this machine's own packages.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,16 +28,16 @@ use super::{
 
 /// The script that runs `apt-get` on the operator's machine.
 pub const FETCH_SCRIPT: &str = include_str!("apt.sh");
-/// The script that prints a host's release and its package manager's files, as base64 of a tar
-/// file. The host's logins at mirrors stay there.
+/// The script that prints a host's release and its apt files, as a base64-encoded tar archive. The
+/// host's mirror credentials are not included.
 pub const DESCRIBE_HOST_SCRIPT: &str = include_str!("apt-ask.sh");
-/// Lets one task of this process at a time use apt-get's folders. Their lock files are for other
-/// processes: whoever waits for one says so.
-static APT_TURN: Mutex<()> = Mutex::const_new(());
-/// The most bytes of a host's files that are unpacked.
-const LIMIT: u64 = 256 << 20;
-/// The folders in which sources name their keys.
-const KEYS: [&str; 3] = [
+/// Serializes access to apt-get's directories within this process. Their lock files are only for
+/// other processes, because waiting for a lock file is reported to the user.
+static APT_MUTEX: Mutex<()> = Mutex::const_new(());
+/// The maximum number of bytes unpacked from a host's archive.
+const MAX_UNPACKED_BYTES: u64 = 256 << 20;
+/// The directories that hold the signing keys to which apt sources refer.
+const KEYRING_DIRS: [&str; 3] = [
     "/usr/share/keyrings/",
     "/etc/apt/keyrings/",
     "/etc/apt/trusted.gpg.d/",
@@ -50,7 +49,7 @@ const KEYS: [&str; 3] = [
 pub fn host_check_script(packages: &[String]) -> String {
     let packages = quote(&packages.join(" "));
     let check = include_str!("apt-check.sh");
-    // In a shell of its own, since it ends with `exit`.
+    // Run in a subshell, since the script ends with `exit`.
     format!("packages={packages}\n(\n{check}) </dev/null")
 }
 
@@ -72,7 +71,7 @@ pub fn apt_errors(output: &str) -> String {
 /// What this machine's apt-get does with packages for a host.
 #[derive(Clone, Copy)]
 enum AptAction {
-    /// It only finds out whether a mirror has them.
+    /// Only checks that a mirror has the packages.
     Find,
     Download,
 }
@@ -91,7 +90,7 @@ impl AptSystem {
     /// Parses the lines that [`DESCRIBE_HOST_SCRIPT`] prints on a host.
     ///
     /// # Errors
-    /// A reason for people, if the host does not use apt or its answer is damaged.
+    /// A user-facing reason, if the host does not use apt or its output is malformed.
     pub fn parse(lines: &[String]) -> Result<Self, String> {
         let fields = lines
             .first()
@@ -110,8 +109,8 @@ impl AptSystem {
         })
     }
 
-    /// Names apt-get's work folder. Hosts with the same sources and keys share its lists of
-    /// packages, whatever they have installed.
+    /// Returns the name of apt-get's work directory. Hosts with the same sources and keys share the
+    /// directory's package lists, regardless of what they have installed.
     fn lists_key(&self) -> String {
         let sources: Vec<_> = self
             .files
@@ -129,9 +128,9 @@ impl AptSystem {
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             match std::str::from_utf8(bytes) {
                 Ok(text) if name.starts_with("etc/apt") => {
-                    // Sources name their keys by the host's paths, and must find them here.
+                    // Sources refer to keys by absolute paths on the host; rebase them on `root`.
                     let mut text = text.to_owned();
-                    for keys in KEYS {
+                    for keys in KEYRING_DIRS {
                         text = text.replace(keys, &format!("{}{keys}", root.display()));
                     }
                     fs::write(path, text)?;
@@ -143,9 +142,9 @@ impl AptSystem {
     }
 }
 
-/// Returns the regular files in a tar.gz, without those whose paths lead out of it.
+/// Returns the regular files in a tar.gz, skipping paths that would escape the archive's root.
 fn unpack_files(packed: &[u8]) -> std::io::Result<BTreeMap<PathBuf, Vec<u8>>> {
-    let mut archive = tar::Archive::new(GzDecoder::new(packed).take(LIMIT));
+    let mut archive = tar::Archive::new(GzDecoder::new(packed).take(MAX_UNPACKED_BYTES));
     let mut files = BTreeMap::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
@@ -165,7 +164,7 @@ fn unpack_files(packed: &[u8]) -> std::io::Result<BTreeMap<PathBuf, Vec<u8>>> {
 impl PackageCache {
     /// Downloads a Debian package and the dependencies that a host lacks, as one tar file.
     ///
-    /// This machine's own mirrors are asked first if it runs the host's release, since they are
+    /// This machine's own mirrors are tried first if it runs the host's release, since they are
     /// known to be reachable.
     ///
     /// # Errors
@@ -177,7 +176,7 @@ impl PackageCache {
         system: &AptSystem,
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
-        let _turn = APT_TURN.lock().await;
+        let _guard = APT_MUTEX.lock().await;
         let (root, _lock, names) = self
             .ask_mirrors(AptAction::Download, package, system, progress)
             .await?;
@@ -193,7 +192,7 @@ impl PackageCache {
         packages: &[String],
         system: &AptSystem,
     ) -> Result<(), PackageError> {
-        let _turn = APT_TURN.lock().await;
+        let _guard = APT_MUTEX.lock().await;
         self.ask_mirrors(AptAction::Find, &packages.join(" "), system, &|_| {})
             .await
             .map(drop)
@@ -268,7 +267,7 @@ impl PackageCache {
     ) -> Result<Vec<String>, PackageError> {
         let mut command = Command::new("sh");
         if let AptAction::Download = action {
-            // A download is part of a step, and Ctrl-C lets steps end.
+            // Use a separate process group: Ctrl-C lets running steps finish, downloads included.
             command.process_group(0);
         }
         let run = command

@@ -1,8 +1,8 @@
-# Fetches a package of a host's distribution, with all that it needs and that host lacks, by this machine's apt-get
-# in a folder of its own: nothing of this machine's own packages is read or changed.
-#   apt-get folder packages architecture theirs find|download; prints the files' names
-# `theirs` says that the host's sources and keys are asked instead of this machine's.
-# shellcheck shell=sh disable=SC2086 # one word a package
+# Fetches a package of a host's distribution, and the dependencies that the host lacks, with this
+# machine's apt-get in a separate directory. This machine's own packages are not read or changed.
+#   Arguments: apt-get folder packages architecture theirs find|download. Prints the file names.
+# A non-empty `theirs` selects the host's sources and keys instead of this machine's.
+# shellcheck shell=sh disable=SC2086 # one word per package
 set -eu
 apt=$1 root=$2 packages=$3 arch=$4 theirs=$5 action=$6
 command -v "$apt" >/dev/null || { echo "E: \`apt-get\` is not installed here" >&2; exit 127; }
@@ -18,7 +18,9 @@ get() {
 }
 
 get update >&2
-[ "$action" = find ] || get install -y --no-install-recommends --download-only $packages >&2
-# The folder serves other hosts too: which of its files are for this one is told as if none were there.
+if [ "$action" != find ]; then
+  get install -y --no-install-recommends --download-only $packages >&2
+fi
+# The archive cache is shared with other hosts, so list this host's files against an empty cache.
 get -q -o "Dir::Cache::archives=$root/none" install -y --no-install-recommends --print-uris $packages |
   sed -n "s/^'[^']*' \([^ /]*\.deb\) .*/\1/p"

@@ -1,24 +1,50 @@
-//! Detects the format of an archive, and how many leading folders contain nothing but its tree.
+//! Detects an archive's format, and how many leading path components to strip when unpacking it.
 //!
-//! The whole file is read, so that one that is cut short is found here and not on a host.
+//! The whole file is read, so that a truncated archive is detected here and not on a host.
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{BufReader, Read, Seek, SeekFrom};
-use std::path::{Component, Path};
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::path::{Component, Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
 
 use super::{ArchiveFormat, PackageError};
 
-/// Folders that belong to a program's own tree, and never contain all of it.
+/// Top-level directories that are part of a program's tree, and are never stripped as a wrapper.
 const TREE_FOLDERS: [&str; 6] = ["bin", "conf", "etc", "lib", "libs", "share"];
+
+/// Why an archive can't be installed. The message continues a sentence that starts with its path.
+#[derive(Debug, thiserror::Error)]
+pub enum ArchiveError {
+    /// The file has the named format instead of tar.
+    #[error("is {0}; use a .tar or .tar.gz file")]
+    UnsupportedFormat(&'static str),
+    /// The end-of-archive marker is missing.
+    #[error("is damaged or incomplete: its end is missing")]
+    Truncated,
+    /// Decompression or parsing failed.
+    #[error("is damaged or incomplete: {0}")]
+    Corrupt(#[from] io::Error),
+    /// An archive that was accepted earlier can no longer be read.
+    #[error(transparent)]
+    Unreadable(io::Error),
+    /// An entry has an absolute path, or one with `..`.
+    #[error("has an entry outside its own folder: {}", .0.display())]
+    PathTraversal(PathBuf),
+    /// No single `--strip-components` fits all entries.
+    #[error("has entries with and without a leading `./`")]
+    MixedPrefixes,
+    /// The archive has no entries.
+    #[error("is empty")]
+    Empty,
+}
 
 /// Detects an archive's format, and how many leading path components to drop.
 pub(crate) fn detect_layout(path: &Path) -> Result<(ArchiveFormat, usize), PackageError> {
-    let wrong = |why: String| PackageError::Layout {
+    let wrong = |source| PackageError::Layout {
         path: path.into(),
-        why,
+        source,
     };
 
     let mut file = File::open(path).map_err(PackageError::io(path))?;
@@ -38,8 +64,8 @@ pub(crate) fn detect_layout(path: &Path) -> Result<(ArchiveFormat, usize), Packa
     Ok((format, strip.map_err(wrong)?))
 }
 
-/// `head` is the beginning of a file. The error names its format, if that is a known one.
-fn detect_format(head: &[u8]) -> Result<ArchiveFormat, String> {
+/// Detects the format from the magic bytes in `head`. The error names a known unsupported format.
+fn detect_format(head: &[u8]) -> Result<ArchiveFormat, ArchiveError> {
     let other = match head {
         [0x1f, 0x8b, ..] => return Ok(ArchiveFormat::TarGz),
         _ if head.get(257..262) == Some(b"ustar") => return Ok(ArchiveFormat::Tar),
@@ -50,40 +76,37 @@ fn detect_format(head: &[u8]) -> Result<ArchiveFormat, String> {
         [] => "empty",
         _ => "not an archive",
     };
-    Err(format!("is {other}; use a .tar or .tar.gz file"))
+    Err(ArchiveError::UnsupportedFormat(other))
 }
 
-/// Fails for a tar file without an end mark, which may be cut off between two entries.
-fn check_tar_end(path: &Path) -> Result<(), String> {
+/// Fails if a tar file lacks its end-of-archive block: it may be truncated between two entries.
+fn check_tar_end(path: &Path) -> Result<(), ArchiveError> {
     let mut last = [1; 512];
-    let read = File::open(path).and_then(|mut file| {
-        file.seek(SeekFrom::End(-512))?;
-        file.read_exact(&mut last)
-    });
-    match read {
-        Ok(()) if last == [0; 512] => Ok(()),
-        Ok(()) => Err("is damaged or incomplete: its end is missing".into()),
-        Err(error) => Err(format!("is damaged or incomplete: {error}")),
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::End(-512))?;
+    file.read_exact(&mut last)?;
+    if last != [0; 512] {
+        return Err(ArchiveError::Truncated);
     }
+    Ok(())
 }
 
 /// Counts the leading path components to drop: `./`, and a single top folder, unless that belongs
 /// to the program as `bin` does.
 ///
-/// Fails if the archive is damaged, or has paths that lead out of it.
-fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
-    let broken = |e: std::io::Error| format!("is damaged or incomplete: {e}");
+/// Fails if the archive is damaged, or has paths that escape its root.
+fn count_components_to_strip(reader: impl Read) -> Result<usize, ArchiveError> {
     let mut archive = tar::Archive::new(reader);
     let mut tops = BTreeSet::new();
     let mut has_dotted_names = false;
     let mut has_plain_names = false;
     let mut has_file_at_top = false;
 
-    for entry in archive.entries().map_err(broken)? {
-        let entry = entry.map_err(broken)?;
-        let name = entry.path().map_err(broken)?.into_owned();
+    for entry in archive.entries()? {
+        let entry = entry?;
+        let name = entry.path()?.into_owned();
 
-        // What git and macOS put beside a tree is no part of it.
+        // Ignore git's pax global header and macOS's `._*` metadata files.
         let is_extra = entry.header().entry_type().is_pax_global_extensions();
         let file = name.file_name().unwrap_or_default().as_encoded_bytes();
         if is_extra || file.starts_with(b"._") {
@@ -103,24 +126,21 @@ fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
             .clone()
             .any(|part| !matches!(part, Component::Normal(_)))
         {
-            return Err(format!(
-                "has an entry outside its own folder: {}",
-                name.display()
-            ));
+            return Err(ArchiveError::PathTraversal(name));
         }
         let Some(top) = parts.next() else { continue };
         tops.insert(top.as_os_str().to_owned());
         has_file_at_top |= parts.next().is_none() && !entry.header().entry_type().is_dir();
     }
 
-    // gzip's checksum is behind the last entry.
-    std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(broken)?;
+    // Read to the end, since gzip's checksum follows the last entry.
+    io::copy(&mut archive.into_inner(), &mut io::sink())?;
     if has_dotted_names && has_plain_names {
-        return Err("has entries with and without a leading `./`".into());
+        return Err(ArchiveError::MixedPrefixes);
     }
 
     let wrapped = match tops.iter().collect::<Vec<_>>()[..] {
-        [] => return Err("is empty".into()),
+        [] => return Err(ArchiveError::Empty),
         [top] => !has_file_at_top && !TREE_FOLDERS.iter().any(|name| top.as_os_str() == *name),
         _ => false,
     };
@@ -129,8 +149,8 @@ fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::tests::support::{gzip, tar};
     use super::*;
+    use crate::tests::support::{gzip, tar};
     use std::fs;
 
     fn strip_of(names: &[&str]) -> Result<usize, String> {
@@ -143,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leading_folder_is_found() {
+    fn leading_components_to_strip_are_detected() {
         assert_eq!(
             strip_of(&["mill_2.13-3.9.1/libs/a.jar", "mill_2.13-3.9.1/NOTICE"]),
             Ok(1)
@@ -162,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_git_and_macos_add_is_no_part_of_the_tree() {
+    fn git_and_macos_metadata_entries_are_ignored() {
         let names = ["._mill", "mill/libs/a.jar", "mill/._NOTICE", "mill/NOTICE"];
         assert_eq!(strip_of(&names), Ok(1));
         let mut bytes = tar(&["pax_global_header"]);
@@ -183,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_unpacked_is_told() {
+    fn unsupported_or_truncated_archive_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let why = |bytes: &[u8]| {
             let path = dir.path().join("x");

@@ -1,7 +1,7 @@
 //! Packages made of the files of several release archives.
 //!
-//! They are for services whose own archive has another layout than the locked package, or lacks
-//! some of its files. The same archives always give the same bytes, on any machine.
+//! This is for services whose release archive has a different layout than the locked package, or
+//! lacks some of its files. The output is reproducible on any machine.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
@@ -15,7 +15,7 @@ use super::{ArchiveFormat, ArchivePart, PackageArchive, PackageError};
 
 /// Packs the wanted files of these archives into `work/package`. Blocks the thread.
 ///
-/// Fails if a pattern matches no file, since the service would lack it later.
+/// Fails if a pattern matches no file, since the service would miss that file at run time.
 pub(crate) fn pack_parts(
     parts: &[(ArchivePart, PackageArchive)],
     work: &Path,
@@ -69,7 +69,8 @@ fn unpack_files(
         let inside: PathBuf = components.skip(1).collect();
 
         let is_file = !entry.header().entry_type().is_dir() && inside.file_name().is_some();
-        let is_wanted = patterns.is_empty() || patterns.iter().any(|one| is_match(one, &inside));
+        let is_wanted =
+            patterns.is_empty() || patterns.iter().any(|pattern| is_match(pattern, &inside));
         if is_file && is_wanted && entry.unpack_in(folder)? {
             files.insert(inside, folder.join(path));
         }

@@ -15,10 +15,10 @@ use tar::{Builder, EntryType, Header};
 
 use super::PackageError;
 
-/// The files of an archive: the path in the archive, and the path that each is read from.
+/// The files of an archive: maps each path in the archive to the local path to read.
 pub(crate) type ArchiveTree = BTreeMap<PathBuf, PathBuf>;
 
-/// Lists all files and links below a folder, recursively: the full path by the relative one.
+/// Lists all files and symlinks under a directory, recursively, as relative path to full path.
 pub fn files_below(folder: &Path) -> io::Result<ArchiveTree> {
     let mut tree = ArchiveTree::new();
     let mut todo = vec![PathBuf::new()];
@@ -36,7 +36,7 @@ pub fn files_below(folder: &Path) -> io::Result<ArchiveTree> {
     Ok(tree)
 }
 
-/// Creates a file, calls `write` for its content, and waits until it is on the disk.
+/// Creates a file, calls `write` for its content, and fsyncs it.
 pub(crate) fn write_file(
     path: &Path,
     write: impl FnOnce(&File) -> io::Result<()>,
@@ -48,12 +48,12 @@ pub(crate) fn write_file(
     written.map_err(PackageError::io(path))
 }
 
-/// Writes files into a plain tar file that is always the same for the same files.
+/// Writes files into a reproducible, uncompressed tar file.
 pub(crate) fn write_tar(tree: &ArchiveTree, out: &File) -> io::Result<()> {
     write_entries(tree, BufWriter::with_capacity(128 * 1024, out))?.flush()
 }
 
-/// Writes files into a tar file compressed with gzip that is always the same for the same files.
+/// Writes files into a reproducible, gzip-compressed tar file.
 pub fn write_tar_gz(tree: &ArchiveTree, out: &File) -> io::Result<()> {
     let out = BufWriter::with_capacity(128 * 1024, out);
     write_entries(tree, GzEncoder::new(out, Compression::default()))?
@@ -86,7 +86,8 @@ fn write_entries<W: Write>(tree: &ArchiveTree, out: W) -> io::Result<W> {
     builder.into_inner()
 }
 
-/// The names are sorted, so the folders above `last_folder` have their entries already.
+/// Writes the missing directory entries for `next_folder`. Names are sorted, so `last_folder` and
+/// its ancestors are already written.
 fn write_new_folders<W: Write>(
     builder: &mut Builder<W>,
     last_folder: &Path,
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_files_make_the_same_bytes() {
+    fn archive_bytes_are_reproducible() {
         let deep = "lib/".to_owned() + &"long-name/".repeat(15) + "x.jar";
         let one = folder(&["lib/b.jar", "bin/java", "lib/a.jar", &deep], 0);
         let two = folder(&[&deep, "lib/a.jar", "bin/java", "lib/b.jar"], 5000);

@@ -1,7 +1,7 @@
-//! All packages of an inventory in one file, to be carried to a machine without a network.
+//! Bundles: all packages of an inventory in one file, for a machine without network access.
 //!
-//! It is a plain tar file of one folder: the packages, and a manifest that names each of them with
-//! its SHA-256. Nothing is taken out of it that the manifest does not vouch for.
+//! A bundle is a plain tar file of one directory: the packages, and a manifest that lists each with
+//! its SHA-256. Only files that match the manifest are extracted.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -25,18 +25,18 @@ use super::{
 
 /// The manifest's file name. A folder with such a file is an unpacked bundle.
 pub(crate) const MANIFEST: &str = "sdtd-packages.json";
-/// The folder of the cache into which bundle files are unpacked.
-const UNPACKED: &str = "bundles";
-/// The version of the manifest's format. It grows when an older sdtd would misread a new one.
-const FORMAT: u32 = 1;
-/// The most bytes that are read as a manifest.
-const TEXT: u64 = 1024 * 1024;
+/// The cache subdirectory into which bundle files are unpacked.
+const UNPACKED_DIR: &str = "bundles";
+/// The manifest's format version. Increment it when an older sdtd would misread a new manifest.
+const FORMAT_VERSION: u32 = 1;
+/// The maximum size of a manifest, in bytes.
+const MAX_MANIFEST_BYTES: u64 = 1024 * 1024;
 
 /// The list of the packages in a bundle.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct BundleManifest {
     format: u32,
-    /// The SHA-256 of the list of packages, which shows changes.
+    /// The SHA-256 of the serialized `packages`, to detect modifications.
     sum: String,
     packages: Vec<BundleEntry>,
 }
@@ -53,17 +53,17 @@ pub(crate) struct PackageBundle {
 /// The number of packages in a bundle that was written, and the size of its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrittenBundle {
-    /// How many packages.
+    /// The number of packages in the bundle.
     pub packages: usize,
     /// The bundle's size in bytes.
     pub size: u64,
 }
 
-/// Writes packages into one bundle file at `out`, which appears only once it is checked.
+/// Writes packages into one bundle file, verifies it, and atomically renames it to `out`.
 ///
 /// # Errors
-/// [`PackageError::Bundle`] if another sdtd is writing it, or a package has changed since it was
-/// fetched; [`PackageError::Io`].
+/// [`PackageError::Bundle`] if another sdtd process is writing the same bundle, or a package has
+/// changed since it was fetched; [`PackageError::Io`].
 pub async fn write_bundle(
     out: &Path,
     packages: Vec<(PackageRequest, PackageArchive)>,
@@ -76,7 +76,7 @@ fn write_bundle_file(
     out: &Path,
     packages: &[(PackageRequest, PackageArchive)],
 ) -> Result<WrittenBundle, PackageError> {
-    // The file is emptied only under its lock, which ends when it is closed.
+    // Truncate the file only after locking it. The lock is released when the file is closed.
     let part = with_ending(out, ".part");
     let file = File::options()
         .write(true)
@@ -90,10 +90,10 @@ fn write_bundle_file(
     }
     file.set_len(0).map_err(PackageError::io(&part))?;
 
-    let aside = tempfile::tempdir().map_err(PackageError::io(&part))?;
+    let temp_dir = tempfile::tempdir().map_err(PackageError::io(&part))?;
     let manifest = BundleManifest::of_packages(packages);
     let folder = PathBuf::from(out.file_stem().unwrap_or(OsStr::new("packages")));
-    let tree = manifest.archive_tree(&folder, aside.path(), packages)?;
+    let tree = manifest.archive_tree(&folder, temp_dir.path(), packages)?;
     archive_writer::write_tar(&tree, &file).map_err(PackageError::io(&part))?;
     file.sync_all().map_err(PackageError::io(&part))?;
 
@@ -114,7 +114,7 @@ fn write_bundle_file(
 }
 
 impl BundleManifest {
-    /// A package that is the same for several architectures gets one entry.
+    /// Builds the manifest. A package that is identical for several architectures gets one entry.
     fn of_packages(packages: &[(PackageRequest, PackageArchive)]) -> Self {
         let mut entries: BTreeMap<(&str, &str, &str), BundleEntry> = BTreeMap::new();
         for (wanted, artifact) in packages {
@@ -139,22 +139,22 @@ impl BundleManifest {
             entry.file = entry.file_name();
         }
         Self {
-            format: FORMAT,
+            format: FORMAT_VERSION,
             sum: manifest_hash(&packages),
             packages,
         }
     }
 
-    /// Returns the manifest and the packages as entries below `folder`. The manifest's file is
-    /// written into `aside`.
+    /// Returns the manifest and the packages as archive entries under `folder`. The manifest file
+    /// is written into `temp_dir`.
     fn archive_tree(
         &self,
         folder: &Path,
-        aside: &Path,
+        temp_dir: &Path,
         packages: &[(PackageRequest, PackageArchive)],
     ) -> Result<archive_writer::ArchiveTree, PackageError> {
         let text = serde_json::to_string_pretty(self).unwrap_or_default() + "\n";
-        let manifest = aside.join(MANIFEST);
+        let manifest = temp_dir.join(MANIFEST);
         fs::write(&manifest, text).map_err(PackageError::io(&manifest))?;
 
         let mut tree = archive_writer::ArchiveTree::new();
@@ -180,25 +180,25 @@ impl BundleManifest {
         for entry in entries.map_err(|e| wrong(e.to_string()))? {
             let entry = entry
                 .inspect_err(|error| debug!(?file, %error, "could not read a bundle"))
-                .map_err(|_| wrong(NONE.to_owned()))?;
+                .map_err(|_| wrong(NO_MANIFEST_REASON.to_owned()))?;
             let path = entry.path().map_err(|e| wrong(e.to_string()))?;
             if path.file_name() == Some(OsStr::new(MANIFEST)) {
                 let mut text = String::new();
-                let read = entry.take(TEXT).read_to_string(&mut text);
+                let read = entry.take(MAX_MANIFEST_BYTES).read_to_string(&mut text);
                 read.map_err(|e| wrong(format!("is damaged: {e}")))?;
                 return Ok(text);
             }
         }
-        Err(wrong(NONE.to_owned()))
+        Err(wrong(NO_MANIFEST_REASON.to_owned()))
     }
 
-    /// `place` names the bundle in errors.
+    /// Parses and validates a manifest. `place` names the bundle in errors.
     fn parse(text: &str, place: &Path) -> Result<Self, PackageError> {
         let wrong = |why: String| bundle_error(place, why);
         let parsed = serde_json::from_str(text);
         let parsed: Self = parsed.map_err(|e| wrong(format!("is damaged: {MANIFEST}: {e}")))?;
 
-        if parsed.format != FORMAT {
+        if parsed.format != FORMAT_VERSION {
             let why = format!(
                 "was made by another version of sdtd: its format is {}",
                 parsed.format
@@ -209,7 +209,7 @@ impl BundleManifest {
             return Err(wrong(format!("is damaged: {MANIFEST} was changed")));
         }
 
-        // The names are joined to the bundle's folder, and must not lead out of it.
+        // Reject path traversal: the file names are joined to the bundle's directory.
         for entry in &parsed.packages {
             if Path::new(&entry.file).file_name() != Some(OsStr::new(&entry.file)) {
                 let why = format!("names a file outside the bundle: {}", entry.file);
@@ -219,8 +219,8 @@ impl BundleManifest {
         Ok(parsed)
     }
 
-    /// Copies each package to the stream that `to` returns for it; fails if one is missing or
-    /// damaged.
+    /// Copies each package to the writer that `to` returns for it. Fails if a package is missing or
+    /// has the wrong checksum.
     fn extract_all(
         &self,
         file: &Path,
@@ -281,7 +281,7 @@ impl PackageBundle {
         let text = BundleManifest::read_manifest_text(file)?;
         let manifest = BundleManifest::parse(&text, file)?;
 
-        let folder = cache.join(UNPACKED).join(&sha256_hex(&text)[..24]);
+        let folder = cache.join(UNPACKED_DIR).join(&sha256_hex(&text)[..24]);
         let above = folder.parent().unwrap_or(cache);
         fs::create_dir_all(above).map_err(PackageError::io(above))?;
         let _lock = lock_cache_file(&folder, progress).await?;
@@ -304,7 +304,7 @@ impl PackageBundle {
 
     /// Whether a file is the cache's copy of a package from a bundle file.
     pub(crate) fn is_unpacked_copy(cache: &Path, file: &Path) -> bool {
-        file.starts_with(cache.join(UNPACKED))
+        file.starts_with(cache.join(UNPACKED_DIR))
     }
 
     /// Replaces the cache's copy of a package with the original from the bundle file.
@@ -313,16 +313,16 @@ impl PackageBundle {
         let file = self.given_path.clone();
         let folder = self.folder.clone();
         run_blocking(move || {
-            let aside = tempfile::NamedTempFile::new_in(&folder);
-            let aside = aside.map_err(PackageError::io(&folder))?;
+            let temp_file = tempfile::NamedTempFile::new_in(&folder);
+            let temp_file = temp_file.map_err(PackageError::io(&folder))?;
             manifest.extract_all(&file, |entry| {
                 if folder.join(&entry.file) == copy {
-                    Ok(Box::new(aside.reopen()?))
+                    Ok(Box::new(temp_file.reopen()?))
                 } else {
                     Ok(Box::new(io::sink()))
                 }
             })?;
-            fs::rename(aside.path(), &copy).map_err(PackageError::io(&copy))
+            fs::rename(temp_file.path(), &copy).map_err(PackageError::io(&copy))
         })
         .await
     }
@@ -336,10 +336,10 @@ impl PackageBundle {
         ))
     }
 
-    /// Looks for the very package that the cluster has in the bundles that earlier runs unpacked
-    /// into this cache. Those that can't be read are passed over.
+    /// Searches the bundles that earlier runs unpacked into this cache for the exact package that
+    /// the cluster runs. Unreadable bundles are skipped.
     pub(crate) fn find_unpacked(cache: &Path, request: &PackageRequest) -> Option<UserPackage> {
-        let folders = fs::read_dir(cache.join(UNPACKED)).ok()?;
+        let folders = fs::read_dir(cache.join(UNPACKED_DIR)).ok()?;
         folders.flatten().find_map(|folder| {
             let bundle = Self::open_folder(&folder.path()).ok()??;
             let listed = bundle.find_listed(request)?;
@@ -349,8 +349,8 @@ impl PackageBundle {
         })
     }
 
-    /// Returns a package as the manifest describes it; `None` if its file is missing or has another
-    /// size. The file is not read here, but checked before it is sent.
+    /// Returns a package as the manifest describes it; `None` if its file is missing or has the
+    /// wrong size. The checksum is not verified here, but before the upload.
     pub(crate) fn find_listed(&self, package_request: &PackageRequest) -> Option<PackageArchive> {
         let entry = self.find_entry(package_request)?;
         let file = self.folder.join(&entry.file);
@@ -384,7 +384,8 @@ impl PackageBundle {
 }
 
 /// The reason for refusing a file without a manifest.
-const NONE: &str = "is not a bundle of packages, or incomplete: it has no sdtd-packages.json";
+const NO_MANIFEST_REASON: &str =
+    "is not a bundle of packages, or incomplete: it has no sdtd-packages.json";
 
 fn bundle_error(path: &Path, why: String) -> PackageError {
     PackageError::Bundle {
@@ -393,7 +394,8 @@ fn bundle_error(path: &Path, why: String) -> PackageError {
     }
 }
 
-/// `folder` appears complete, with the manifest's text, or not at all.
+/// Unpacks a bundle's packages and manifest atomically: into a temporary directory, which is then
+/// renamed to `folder`.
 fn unpack_packages(
     manifest: &BundleManifest,
     manifest_text: &str,
@@ -401,25 +403,27 @@ fn unpack_packages(
     folder: &Path,
 ) -> Result<(), PackageError> {
     let above = folder.parent().unwrap_or(folder);
-    let aside = tempfile::tempdir_in(above).map_err(PackageError::io(above))?;
+    let temp_dir = tempfile::tempdir_in(above).map_err(PackageError::io(above))?;
     manifest.extract_all(file, |entry| {
-        Ok(Box::new(File::create_new(aside.path().join(&entry.file))?))
+        Ok(Box::new(File::create_new(
+            temp_dir.path().join(&entry.file),
+        )?))
     })?;
-    fs::write(aside.path().join(MANIFEST), manifest_text).map_err(PackageError::io(folder))?;
-    fs::rename(aside.path(), folder).map_err(PackageError::io(folder))
+    fs::write(temp_dir.path().join(MANIFEST), manifest_text).map_err(PackageError::io(folder))?;
+    fs::rename(temp_dir.path(), folder).map_err(PackageError::io(folder))
 }
 
 /// Copies a stream and returns its SHA-256.
 fn copy_and_hash(from: &mut impl Read, mut to: Box<dyn Write>) -> io::Result<String> {
-    let mut sum = Sha256::new();
+    let mut hasher = Sha256::new();
     let mut buffer = vec![0; 1024 * 1024];
     loop {
         let count = from.read(&mut buffer)?;
         if count == 0 {
             to.flush()?;
-            return Ok(to_hex(&sum.finalize()));
+            return Ok(to_hex(&hasher.finalize()));
         }
-        sum.update(&buffer[..count]);
+        hasher.update(&buffer[..count]);
         to.write_all(&buffer[..count])?;
     }
 }

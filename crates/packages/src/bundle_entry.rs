@@ -12,7 +12,7 @@ pub(crate) struct BundleEntry {
     pub(crate) name: String,
     pub(crate) version: String,
     pub(crate) archs: Vec<CpuArchitecture>,
-    /// Its file name, in the same folder as the manifest.
+    /// The package's file name, relative to the manifest's directory.
     pub(crate) file: String,
     pub(crate) sha256: String,
     pub(crate) size: u64,
@@ -23,10 +23,10 @@ pub(crate) struct BundleEntry {
 }
 
 impl BundleEntry {
-    /// Returns a name for the package's file. It has the architecture if there is only one.
+    /// Returns the package's file name, which includes the architecture if there is only one.
     pub(crate) fn file_name(&self) -> String {
         let arch = match self.archs[..] {
-            [one] => format!("-{one}"),
+            [arch] => format!("-{arch}"),
             _ => String::new(),
         };
         let ending = match self.format {

@@ -1,12 +1,12 @@
-//! Helpers for files of the cache: names, locks, and blocking work outside the runtime's threads.
+//! Helpers for cache files: naming, locking, and running blocking I/O off the async runtime.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use super::{PackageError, PackageProgress, ProgressListener};
 
-/// Waits until no other process works on a file of the cache, and locks it until the result is
-/// dropped.
+/// Takes an exclusive inter-process lock for a cache file, waiting if necessary. The lock is
+/// released when the returned file is dropped.
 pub(crate) async fn lock_cache_file(
     file: &Path,
     progress: ProgressListener<'_>,
@@ -33,7 +33,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     }
 }
 
-/// Appends an ending such as `.json` to a path, after any that it has.
+/// Appends a suffix such as `.json` to a path, keeping any existing extension.
 pub(crate) fn with_ending(file: &Path, ending: &str) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(ending);

@@ -1,8 +1,7 @@
 //! Saved checksums of package files, so that a big file is read and hashed only once.
 //!
-//! An entry is valid while the file's length and modification time are unchanged. A copied file has
-//! another time: it is hashed once more, and if its checksum is the same, the entry gets the new
-//! time.
+//! An entry is valid while the file's size and mtime are unchanged. A copied file has a different
+//! mtime: it is hashed again, and if the checksum matches, the entry's mtime is updated.
 
 use std::fs;
 use std::io::Write as _;
@@ -15,10 +14,10 @@ use tracing::debug;
 use super::checksums::FileChecksums;
 use super::{ArchiveFormat, PackageArchive, PackageError, archive_layout};
 
-/// What was learnt by reading a package's file.
+/// The cached checksums, size, mtime and archive layout of a package file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CachedChecksum {
-    /// Not saved: the cache may be moved, or be reached by another path.
+    /// The package file. Not serialized, since the cache may be moved or reached by another path.
     #[serde(skip)]
     file: PathBuf,
     size: u64,
@@ -65,8 +64,8 @@ impl CachedChecksum {
         (now == (cached.size, cached.changed)).then_some(cached)
     }
 
-    /// Hashes `file` again, and updates the time in its entry at `at`. Returns `None` without an
-    /// entry, or for other content. Blocks the thread.
+    /// Hashes `file` again, and updates the mtime in its entry at `at`. Returns `None` if there is
+    /// no entry or the content has changed. Blocks the thread.
     pub(crate) fn refresh(at: &Path, file: &Path) -> Option<Self> {
         let mut cached = Self::read_any(at, file)?;
         let (size, changed) = length_and_mtime(file).ok()?;
@@ -105,7 +104,7 @@ impl CachedChecksum {
         Some(cached)
     }
 
-    /// Saves the entry at `at`, completely or not at all.
+    /// Saves the entry at `at`, atomically.
     pub(crate) fn write(&self, at: &Path) -> Result<(), PackageError> {
         self.write_atomically(at).map_err(PackageError::io(at))
     }
@@ -114,9 +113,9 @@ impl CachedChecksum {
         let folder = at.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(folder)?;
 
-        let mut aside = tempfile::NamedTempFile::new_in(folder)?;
-        aside.write_all(&serde_json::to_vec(self)?)?;
-        aside.persist(at)?;
+        let mut temp_file = tempfile::NamedTempFile::new_in(folder)?;
+        temp_file.write_all(&serde_json::to_vec(self)?)?;
+        temp_file.persist(at)?;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Checksums: of files, and as upstream publishes them.
+//! Computes checksums of files, and parses the checksum files that upstream publishes.
 
 use std::fs::File;
 use std::io::Read;
@@ -32,8 +32,8 @@ impl FileChecksums {
     /// Reads a file once and computes its SHA-256 and SHA-512. Blocks the thread.
     pub(crate) fn compute(path: &Path) -> Result<Self, PackageError> {
         let mut file = File::open(path).map_err(PackageError::io(path))?;
-        let mut short = Sha256::new();
-        let mut long = Sha512::new();
+        let mut sha256 = Sha256::new();
+        let mut sha512 = Sha512::new();
         let mut size = 0;
         let mut buffer = vec![0; 128 * 1024];
 
@@ -42,13 +42,13 @@ impl FileChecksums {
             if count == 0 {
                 break;
             }
-            short.update(&buffer[..count]);
-            long.update(&buffer[..count]);
+            sha256.update(&buffer[..count]);
+            sha512.update(&buffer[..count]);
             size += count as u64;
         }
         Ok(Self {
-            sha256: sdtd_model::digest::to_hex(&short.finalize()),
-            sha512: sdtd_model::digest::to_hex(&long.finalize()),
+            sha256: sdtd_model::digest::to_hex(&sha256.finalize()),
+            sha512: sdtd_model::digest::to_hex(&sha512.finalize()),
             size,
         })
     }
@@ -120,7 +120,7 @@ fn parse_digest(text: &str) -> Option<String> {
 
 /// Finds the SHA-512 or SHA-256 of `file` in the text of a published checksum file.
 ///
-/// Three forms are in use, and a text that is only a checksum counts too.
+/// Accepts the GNU, BSD and gpg formats, and a file that contains only the checksum.
 pub(crate) fn find_published_checksum(text: &str, file: &str) -> Option<String> {
     text.lines()
         .find_map(|line| parse_plain_line(line, file))
@@ -129,13 +129,13 @@ pub(crate) fn find_published_checksum(text: &str, file: &str) -> Option<String> 
         .or_else(|| parse_digest(text))
 }
 
-/// `HASH  file`
+/// Parses the GNU format: `HASH  file`.
 fn parse_plain_line(line: &str, file: &str) -> Option<String> {
     let (sum, name) = line.trim().split_once(char::is_whitespace)?;
     parse_digest(sum).filter(|_| names_file(name, file))
 }
 
-/// `SHA512 (file) = HASH`
+/// Parses the BSD format: `SHA512 (file) = HASH`.
 fn parse_tagged_line(line: &str, file: &str) -> Option<String> {
     let (tag, sum) = line.split_once('=')?;
     let (_, name) = tag.split_once('(')?;
@@ -143,14 +143,15 @@ fn parse_tagged_line(line: &str, file: &str) -> Option<String> {
     parse_digest(sum).filter(|_| names_file(name, file))
 }
 
-/// `file: AAAAAAAA BBBBBBBB …`, over several lines.
+/// Parses the gpg format: `file: AAAAAAAA BBBBBBBB …`, over several lines.
 fn parse_grouped_digits(text: &str, file: &str) -> Option<String> {
     let (name, groups) = text.split_once(':')?;
     let joined: String = groups.split_whitespace().collect();
     parse_digest(&joined).filter(|_| names_file(name, file))
 }
 
-/// Some makers publish the path that the file had on their own machine.
+/// Whether `name` refers to `file`. Directories are ignored, since some projects publish the path
+/// that the file had on their build machine.
 fn names_file(name: &str, file: &str) -> bool {
     name.trim().trim_start_matches('*').rsplit('/').next() == Some(file)
 }
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn upstreams_sum_files_are_read_in_each_form() {
+    fn published_checksum_is_parsed_in_each_format() {
         let file = "mill_2.13-3.9.1.tgz";
         let groups: Vec<String> = sum()
             .to_uppercase()
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn another_files_sum_is_not_taken() {
+    fn checksum_of_another_file_is_ignored() {
         assert_eq!(
             find_published_checksum(&format!("{}  other.tgz", sum()), "mill.tgz"),
             None

@@ -1,10 +1,10 @@
-//! Downloads that continue where they stopped.
+//! Resumable HTTP downloads.
 //!
-//! The bytes go to a `.part` file; beside it stands what the server called that version of the
-//! file, so that a later attempt asks for the rest of the same one and of no other.
+//! Data is written to a `.part` file. The response's validator (`ETag` or `Last-Modified`) is
+//! stored next to it, so that a later range request resumes only the same version of the file.
 //!
-//! A server that has sent a file in this run is waited for when the network goes away. One that
-//! never has is given up at once, so that a machine without internet soon tries its other sources.
+//! If a server has already delivered data in this run, the download waits out a network outage.
+//! Otherwise it fails fast, so that a machine without internet soon tries its other sources.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -24,28 +24,28 @@ use super::remote_file::{
 use super::retry::Retries;
 use super::{PackageError, PackageProgress, ProgressListener};
 
-const CONNECT: Duration = Duration::from_secs(5);
-const SILENCE: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of bytes after which progress is reported again.
-const REPORT_EVERY: u64 = 256 * 1024;
-/// The most bytes that are read as a checksum file.
-const TEXT: usize = 64 * 1024;
+const PROGRESS_INTERVAL_BYTES: u64 = 256 * 1024;
+/// The maximum size of a checksum file, in bytes.
+const MAX_CHECKSUM_FILE_BYTES: usize = 64 * 1024;
 
-/// The HTTP client of a run, and what it has learnt about servers.
+/// The HTTP client of a run, and the known reachability of servers.
 #[derive(Debug)]
 pub(crate) struct NetworkAccess {
-    /// How long a download that has begun waits for the network.
-    pub(crate) patience: Duration,
+    /// How long a started download waits out a network outage.
+    pub(crate) outage_timeout: Duration,
     client: OnceLock<Result<Client, String>>,
     servers: Mutex<KnownServers>,
 }
 
-/// Servers by host and port.
+/// The reachability of servers in this run, by `host:port`.
 #[derive(Debug, Default)]
 struct KnownServers {
-    /// Those that have sent a file, or a part of one.
+    /// The servers that have delivered at least part of a file.
     working: HashSet<String>,
-    /// Those that are not tried again in this run, with the reasons.
+    /// The servers that are not tried again in this run, with the reason for each.
     down: HashMap<String, String>,
 }
 
@@ -57,9 +57,9 @@ enum DownloadOutcome {
 }
 
 impl NetworkAccess {
-    pub(crate) fn new(patience: Duration) -> Self {
+    pub(crate) fn new(outage_timeout: Duration) -> Self {
         Self {
-            patience,
+            outage_timeout,
             client: OnceLock::new(),
             servers: Mutex::default(),
         }
@@ -89,7 +89,7 @@ impl NetworkAccess {
         let mut text = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|e| request_error(e, url))? {
             text.extend_from_slice(&chunk);
-            if text.len() > TEXT {
+            if text.len() > MAX_CHECKSUM_FILE_BYTES {
                 return Err(PackageError::Refused {
                     why: format!("{url} is too long for a checksum file"),
                 });
@@ -109,8 +109,8 @@ impl NetworkAccess {
         let resumed = file_length(part) > 0
             && RemoteFileVersion::read_beside(part).is_some_and(|v| v.can_continue(url));
         let mut retries = Retries::default();
-        // Some servers begin anew with each attempt, so only a new record counts as progress.
-        let mut longest = 0;
+        // Some servers restart from zero on each attempt, so only a new maximum length is progress.
+        let mut max_length = 0;
         loop {
             let outcome = self.try_download(url, part, progress).await;
             let length = file_length(part);
@@ -122,15 +122,15 @@ impl NetworkAccess {
                 Err(error) => error,
             };
 
-            if length > longest {
-                longest = length;
+            if length > max_length {
+                max_length = length;
                 retries = Retries::default();
             }
             self.pause_after(error, url, &mut retries, progress).await?;
         }
     }
 
-    /// Waits for the next attempt after an error, or returns the error if there is to be none.
+    /// Sleeps until the next attempt after an error, or returns the error if no retry is due.
     async fn pause_after(
         &self,
         error: PackageError,
@@ -142,7 +142,7 @@ impl NetworkAccess {
         let has_worked = self.servers().working.contains(&host);
         let tries_again = match &error {
             PackageError::Interrupted { .. } | PackageError::Unreachable { .. } if has_worked => {
-                retries.pause(&error, self.patience, progress).await
+                retries.pause(&error, self.outage_timeout, progress).await
             }
             PackageError::Interrupted { .. } => {
                 retries.pause(&error, Duration::ZERO, progress).await
@@ -183,7 +183,7 @@ impl NetworkAccess {
                 let total = parse_content_range(&response).1;
                 receive_body(response, part, have, total, progress).await
             }
-            // A proxy's login page.
+            // An HTML page instead of the file, such as a proxy's login page.
             StatusCode::OK if is_web_page(&response) => Err(refusal_error(&response)),
             // The server sends the whole file, also if it has changed since the part was saved.
             StatusCode::OK => {
@@ -192,7 +192,7 @@ impl NetworkAccess {
                 let total = response.content_length();
                 receive_body(response, part, 0, total, progress).await
             }
-            // The part is the whole file already.
+            // The partial file is already complete.
             StatusCode::RANGE_NOT_SATISFIABLE if parse_content_range(&response).1 == Some(have) => {
                 Ok(DownloadOutcome::Complete)
             }
@@ -206,7 +206,7 @@ impl NetworkAccess {
         }
     }
 
-    /// Sends a GET request; fails at once for a server that was given up in this run.
+    /// Sends a GET request. Fails immediately for a server that is marked as down in this run.
     async fn request(
         &self,
         url: &str,
@@ -241,7 +241,7 @@ impl NetworkAccess {
                 }
             })
             .inspect_err(|error| debug!(host, %error, "a request failed"))?;
-        // Only the path: the rest of an address may have a token.
+        // Log only the path: the rest of the URL may contain a token.
         let path = response.url().path();
         debug!(host, path, status = %response.status(), "a server answered");
 
@@ -282,7 +282,7 @@ async fn receive_body(
                     .await
                     .map_err(PackageError::io(part))?;
                 done += chunk.len() as u64;
-                if done - reported >= REPORT_EVERY {
+                if done - reported >= PROGRESS_INTERVAL_BYTES {
                     reported = done;
                     progress(PackageProgress::Bytes { done, total });
                 }
@@ -292,7 +292,7 @@ async fn receive_body(
         }
     };
 
-    // What has arrived is kept even after a cut, for the next attempt.
+    // Sync the received data even after an interruption, so that the next attempt can resume.
     file.flush().await.map_err(PackageError::io(part))?;
     file.sync_all().await.map_err(PackageError::io(part))?;
     progress(PackageProgress::Bytes { done, total });
@@ -310,15 +310,15 @@ async fn receive_body(
 fn create_client() -> Result<Client, String> {
     // This fails only if a provider is installed already, which works as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    // Besides the system's own, of which a bare Debian has none.
+    // Add bundled root certificates to the system's, since a minimal Debian has none.
     let authorities = TLS_SERVER_ROOT_CERTS
         .iter()
         .filter_map(|der| Certificate::from_der(der).ok());
     Client::builder()
         .tls_certs_merge(authorities)
         .user_agent(concat!("sdtd/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(CONNECT)
-        .read_timeout(SILENCE)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .read_timeout(READ_TIMEOUT)
         .build()
         .map_err(|error| join_causes(&error))
 }

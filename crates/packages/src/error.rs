@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use sdtd_model::error_code::ErrorCode;
 
-use super::{CpuArchitecture, JarLockError};
+use super::{ArchiveError, CpuArchitecture, JarLockError};
 
 /// The error when a package can't be found, downloaded or built, or must not be used.
 #[derive(Debug, Error)]
@@ -16,13 +16,13 @@ pub enum PackageError {
     /// A file has the wrong checksum. It is never used.
     #[error("{what} has the wrong {kind}: expected {expected}, got {got}")]
     Checksum {
-        /// The file or jar.
+        /// A description of the file or jar.
         what: String,
         /// `SHA-512` or `SHA-256`.
         kind: &'static str,
-        /// What was published or locked.
+        /// The published or locked checksum.
         expected: String,
-        /// What the file has.
+        /// The file's actual checksum.
         got: String,
     },
     /// No source has the package.
@@ -30,24 +30,24 @@ pub enum PackageError {
     NotFound {
         /// The package's name.
         name: String,
-        /// Its version.
+        /// The package's version.
         version: String,
-        /// The architecture it is wanted for.
+        /// The requested architecture.
         arch: CpuArchitecture,
-        /// Every place that was asked, and why it did not help.
+        /// Every source that was tried, with the reason why it failed.
         tried: Vec<FailedSource>,
     },
     /// The package is for another architecture than the hosts.
     #[error("{what} is for {has}, but the hosts are {wanted}")]
     Architecture {
-        /// The file, or the way it would be made.
+        /// The package file, or a description of how it would be built.
         what: String,
-        /// The architecture it has.
+        /// The package's architecture.
         has: String,
-        /// The architecture that is wanted.
+        /// The hosts' architecture.
         wanted: CpuArchitecture,
     },
-    /// The package would be the running program, which the hosts can't run.
+    /// The package is the running sdtd binary, which the hosts can't execute.
     #[error(
         "this sdtd is built for {} on {}, so it can't run on hosts with Linux on {wanted}",
         std::env::consts::OS,
@@ -57,20 +57,20 @@ pub enum PackageError {
         /// The architecture of the hosts.
         wanted: CpuArchitecture,
     },
-    /// A file is no archive of a kind that is understood, or it is cut short.
-    #[error("{}: {why}", path.display())]
+    /// A file is not an archive in a supported format, or is truncated.
+    #[error("{}: {source}", path.display())]
     Layout {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
-        why: String,
+        /// What is wrong with the file.
+        source: ArchiveError,
     },
-    /// A file or folder is no bundle of packages, or a damaged one. Nothing of it is used.
+    /// A file or directory is not a package bundle, or is damaged. None of its content is used.
     #[error("{} {why}", path.display())]
     Bundle {
         /// The file, or the manifest.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the bundle.
         why: String,
     },
     /// Several files in the user's folder of packages fit equally well.
@@ -81,41 +81,41 @@ pub enum PackageError {
         /// The files' names.
         files: Vec<String>,
     },
-    /// A checksum in the catalog is not one.
+    /// A checksum in the catalog is malformed.
     #[error("not a {kind} in hex: {text}")]
     Sum {
         /// `SHA-512` or `SHA-256`.
         kind: &'static str,
-        /// What is there instead.
+        /// The malformed checksum.
         text: String,
     },
-    /// A lock file of the catalog is wrong.
+    /// A lock file of the catalog is invalid.
     #[error("lock file {0}")]
     Lock(#[from] JarLockError),
     /// A server can't be reached.
     #[error("{host} is unreachable: {why}")]
     Unreachable {
-        /// Its name and port.
+        /// The server's `host:port`.
         host: String,
-        /// What the network said.
+        /// The network error.
         why: String,
     },
     /// A server was reached, but did not send the file.
     #[error("{why}")]
     Refused {
-        /// What it said instead.
+        /// The server's response, or another reason.
         why: String,
     },
-    /// A download was cut, or its server was busy. Another attempt may succeed.
+    /// A download was interrupted, or its server was busy. A retry may succeed.
     #[error("{why}")]
     Interrupted {
-        /// What the network, the server or the downloading program said.
+        /// The error from the network, the server or the download tool.
         why: String,
     },
     /// A program on the operator's machine is missing or failed.
     #[error("{why}")]
     Tool {
-        /// What it said.
+        /// The program's error message.
         why: String,
     },
     /// The network is needed, but the user turned it off.
@@ -126,7 +126,7 @@ pub enum PackageError {
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
@@ -138,11 +138,11 @@ impl PackageError {
         move |source| Self::Io { path, source }
     }
 
-    /// Returns the error for a program that has failed: `Interrupted` if its output tells of a
-    /// connection that was lost midway, else `Tool`.
+    /// Returns the error for a failed tool: `Interrupted` if its output shows that a connection was
+    /// lost midway, else `Tool`.
     pub(crate) fn of_failed_tool(why: String, output: &str) -> Self {
-        // The words of Go, Java and Python, but not those for a server that was never reached.
-        const CUTS: [&str; 7] = [
+        // Go's, Java's and Python's messages for a lost connection, but not for a failed connect.
+        const CONNECTION_LOST_MESSAGES: [&str; 7] = [
             "connection reset",
             "unexpected eof",
             "read tcp",
@@ -152,7 +152,10 @@ impl PackageError {
             "incompleteread",
         ];
         let output = output.to_lowercase();
-        if CUTS.iter().any(|words| output.contains(words)) {
+        if CONNECTION_LOST_MESSAGES
+            .iter()
+            .any(|words| output.contains(words))
+        {
             Self::Interrupted { why }
         } else {
             Self::Tool { why }
@@ -201,8 +204,8 @@ impl PackageError {
         Some(help.to_owned())
     }
 
-    /// Whether the next source is tried. It is if this one can't deliver, but not if something is
-    /// wrong with a file, the catalog or the disk: another source would only hide that.
+    /// Whether to fall back to the next source. True if this source is unavailable; false for a
+    /// problem with a file, the catalog or the disk, which a fallback would only hide.
     pub(crate) fn allows_next_source(&self) -> bool {
         match self {
             Self::Unreachable { .. }
@@ -227,9 +230,9 @@ impl PackageError {
 /// A source that did not have a package, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedSource {
-    /// The source, for people.
+    /// A user-facing description of the source.
     pub place: String,
-    /// Why it did not help.
+    /// Why the source failed.
     pub why: String,
 }
 

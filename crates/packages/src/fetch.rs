@@ -1,8 +1,8 @@
 //! Fetches a package from one source into the cache.
 //!
-//! 1. A package is written to a temporary place first, checked, and then renamed. So the cache
-//!    never has a part of one under its final name.
-//! 2. Only one process at a time works on a package. The others wait, and use its result.
+//! 1. A package is written to a temporary path, verified, and then renamed, so the cache never has
+//!    a partial package under its final name.
+//! 2. A lock lets only one process fetch a package. The others wait, and use its result.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,16 +30,16 @@ use super::{
     ProgressListener, archive_parts, archive_writer, go_program, jlink, pip, wheels,
 };
 
-/// The beginning of the names of temporary folders in the cache.
-const WORK: &str = ".work-";
-/// The folder inside a temporary one that has the files of a package before they are packed.
-const TREE: &str = "tree";
-/// The age from which a temporary folder was left by a run that was killed.
-const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
+/// The name prefix of temporary directories in the cache.
+const WORK_DIR_PREFIX: &str = ".work-";
+/// The subdirectory of a temporary directory that holds a package's files before they are packed.
+const TREE_DIR: &str = "tree";
+/// The age after which a temporary directory is assumed to be left over from a killed run.
+const MAX_WORK_DIR_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl PackageCache {
-    /// Fetches a package from one source. If Maven, Go or pip lose the network midway, they are run
-    /// again until it is back; they keep what they have downloaded.
+    /// Fetches a package from one source. If Maven, Go or pip lose the network midway, they are
+    /// retried until it is back; they keep what they have already downloaded.
     pub(super) async fn fetch_with_retries(
         &self,
         package_request: &PackageRequest,
@@ -48,14 +48,16 @@ impl PackageCache {
     ) -> Result<PackageArchive, PackageError> {
         let mut fetched = self.fetch_from(package_request, source, progress).await;
         // The download of an archive has its own retries.
-        let was_cut = LocalTool::of_source(source).is_some()
+        let was_interrupted = LocalTool::of_source(source).is_some()
             && matches!(fetched, Err(PackageError::Interrupted { .. }));
 
         let mut retries = Retries::default();
-        while was_cut
+        while was_interrupted
             && let Err(error) = &fetched
             && error.allows_next_source()
-            && retries.pause(error, self.net.patience, progress).await
+            && retries
+                .pause(error, self.net.outage_timeout, progress)
+                .await
         {
             self.maven_down.store(false, Ordering::Relaxed);
             fetched = self.fetch_from(package_request, source, progress).await;
@@ -76,7 +78,7 @@ impl PackageCache {
         let place = self.cache_path(package_request, source)?;
         fs::create_dir_all(&self.cache).map_err(PackageError::io(&self.cache))?;
         let _lock = lock_cache_file(&place, progress).await?;
-        // Another process may have been faster.
+        // Another process may have fetched the package while this one waited for the lock.
         if let Some(archive) = self.cached_from(package_request, source) {
             return Ok(archive);
         }
@@ -110,7 +112,7 @@ impl PackageCache {
                     for (path, jar) in jars.map_err(|failure| failure.error)? {
                         files.insert(path.display().to_string(), jar);
                     }
-                    // The jars must stay until they are packed.
+                    // Keep the temporary directory alive until its jars are packed.
                     downloads.push(work);
                 }
 
@@ -136,7 +138,7 @@ impl PackageCache {
             }
             PackageSource::Wheels(wheel_set) => {
                 let work = create_work_folder(&self.cache)?;
-                let tree = work.path().join(TREE);
+                let tree = work.path().join(TREE_DIR);
                 wheels::install_wheels(wheel_set, package_request.arch, &tree).await?;
 
                 let name_file = tree.join(NAME_FILE);
@@ -147,7 +149,7 @@ impl PackageCache {
             }
             PackageSource::Go(program) => {
                 let work = create_work_folder(&self.cache)?;
-                let tree = work.path().join(TREE);
+                let tree = work.path().join(TREE_DIR);
                 go_program::build_program(program, package_request.arch, &tree).await?;
                 store_tree(work, &place, format!("go install {}", program.package)).await
             }
@@ -185,8 +187,8 @@ impl PackageCache {
         Ok(archives)
     }
 
-    /// Downloads an archive to the cache file `place`. It is checked by the catalog's checksum,
-    /// else by upstream's, if there is any.
+    /// Downloads an archive to the cache file `place`, and verifies it against the catalog's
+    /// checksum, or else against upstream's published checksum, if any.
     async fn fetch_archive(
         &self,
         source: &PackageSource,
@@ -226,7 +228,10 @@ impl PackageCache {
             let resumed = self.net.fetch_file(url, &part, progress).await?;
             let file = part.clone();
             let sums = run_blocking(move || FileChecksums::compute(&file)).await?;
-            let Err(error) = expected.iter().try_for_each(|one| sums.verify(url, one)) else {
+            let Err(error) = expected
+                .iter()
+                .try_for_each(|checksum| sums.verify(url, checksum))
+            else {
                 break sums;
             };
             delete_partial_file(&part)?;
@@ -242,7 +247,7 @@ impl PackageCache {
         let origin = format!("archive {url} ({checked})");
         let place = place.to_owned();
         run_blocking(move || {
-            // A file that can't be unpacked is not kept, or it would be continued next time.
+            // Delete a file that can't be unpacked, or the next run would resume it.
             if let Err(error) = super::archive_layout::detect_layout(&part) {
                 delete_partial_file(&part)?;
                 return Err(name_download(error, &origin));
@@ -305,8 +310,8 @@ impl PackageCache {
         store_built_package(work, place, origin).await
     }
 
-    /// Packs texts, local files and links as the cache file `place`. Those in `bin/` are executable, and
-    /// so are local files that are executable here.
+    /// Packs texts, local files and symlinks as the cache file `place`. Files in `bin/` are made
+    /// executable, and local files keep their executable bit.
     async fn pack_files(
         &self,
         texts: &BTreeMap<String, String>,
@@ -316,7 +321,7 @@ impl PackageCache {
         origin: String,
     ) -> Result<PackageArchive, PackageError> {
         let work = create_work_folder(&self.cache)?;
-        let root = work.path().join(TREE);
+        let root = work.path().join(TREE_DIR);
 
         for (path, text) in texts {
             put_file(&root, path, |file| fs::write(file, text))?;
@@ -344,7 +349,7 @@ impl PackageCache {
     }
 }
 
-/// Has `write` create the file `path` below `root`.
+/// Creates the file `path` under `root` by calling `write`. Files in `bin/` are made executable.
 fn put_file(
     root: &Path,
     path: &str,
@@ -361,13 +366,13 @@ fn put_file(
     Ok(())
 }
 
-/// Packs the folder [`TREE`] of `work` as the cache file `place`.
+/// Packs the folder [`TREE_DIR`] of `work` as the cache file `place`.
 async fn store_tree(
     work: TempDir,
     place: &Path,
     origin: String,
 ) -> Result<PackageArchive, PackageError> {
-    let root = work.path().join(TREE);
+    let root = work.path().join(TREE_DIR);
     run_blocking(move || {
         let tree = archive_writer::files_below(&root).map_err(PackageError::io(&root))?;
         let into = root.with_file_name("package");
@@ -380,11 +385,14 @@ async fn store_tree(
 /// Creates a temporary folder in the cache, and removes old ones that killed runs left.
 fn create_work_folder(cache: &Path) -> Result<TempDir, PackageError> {
     for old in fs::read_dir(cache).into_iter().flatten().flatten() {
-        let is_work = old.file_name().to_string_lossy().starts_with(WORK);
+        let is_work = old
+            .file_name()
+            .to_string_lossy()
+            .starts_with(WORK_DIR_PREFIX);
         let changed = old.metadata().and_then(|data| data.modified());
         let age = changed.ok().and_then(|changed| changed.elapsed().ok());
-        if is_work && age.is_some_and(|age| age > ABANDONED) {
-            // A failure costs only space.
+        if is_work && age.is_some_and(|age| age > MAX_WORK_DIR_AGE) {
+            // A failure only wastes disk space.
             if let Err(error) = fs::remove_dir_all(old.path()) {
                 debug!(folder = ?old.path(), %error, "could not remove an abandoned folder");
             }
@@ -392,7 +400,7 @@ fn create_work_folder(cache: &Path) -> Result<TempDir, PackageError> {
     }
 
     tempfile::Builder::new()
-        .prefix(WORK)
+        .prefix(WORK_DIR_PREFIX)
         .tempdir_in(cache)
         .map_err(PackageError::io(cache))
 }
@@ -420,12 +428,12 @@ fn store_checksum(cached: CachedChecksum, place: &Path) -> Result<PackageArchive
     Ok(cached.into_archive())
 }
 
-/// A damaged download is deleted, so its error names the address instead of the file.
+/// Replaces the path in a layout error with `origin`, since the damaged download is deleted.
 fn name_download(error: PackageError, origin: &str) -> PackageError {
     match error {
-        PackageError::Layout { why, .. } => PackageError::Layout {
+        PackageError::Layout { source, .. } => PackageError::Layout {
             path: origin.into(),
-            why,
+            source,
         },
         other => other,
     }

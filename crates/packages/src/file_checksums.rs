@@ -1,4 +1,4 @@
-//! What is in a package: the SHA-256 of each of its files.
+//! Computes the SHA-256 of each file in a package.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,7 +26,7 @@ pub fn file_checksums(archive: &PackageArchive) -> Result<BTreeMap<String, Strin
     };
     sums.map_err(|error| PackageError::Layout {
         path: archive.path.clone(),
-        why: error.to_string(),
+        source: super::ArchiveError::Unreadable(error),
     })
 }
 
@@ -40,7 +40,7 @@ fn checksums_of_tar(reader: impl Read, strip: usize) -> std::io::Result<BTreeMap
         }
 
         let name = entry.path()?.into_owned();
-        // As `tar --strip-components` counts.
+        // Strip components as `tar --strip-components` does, counting a leading `.`.
         let parts = name.components().skip(strip);
         let inside: PathBuf = parts.filter(|part| *part != Component::CurDir).collect();
 

@@ -1,4 +1,4 @@
-//! Packages of programs that the operator's own `go` builds, which knows the proxy and checks each
+//! Builds Go programs with the operator's own `go`, which knows the module proxy and verifies each
 //! module's checksum.
 
 use std::fs;
@@ -16,8 +16,8 @@ pub(crate) async fn build_program(
     arch: CpuArchitecture,
     tree: &Path,
 ) -> Result<(), PackageError> {
-    // `go install` refuses GOBIN for another architecture. So it gets a GOPATH of its own, but the
-    // user's modules.
+    // `go install` rejects GOBIN when cross-compiling, so use a separate GOPATH, but keep the
+    // user's module cache.
     let modules = run_go(Command::new("go").args(["env", "GOMODCACHE"])).await?;
     let go_path = tree.with_file_name("go");
 

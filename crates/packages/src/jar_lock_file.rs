@@ -1,4 +1,4 @@
-//! Lock files: which jars make a package, each with its SHA-256.
+//! Jar lock files, which list the jars of a package, each with its SHA-256.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub struct JarLockFile {
 pub struct LockedJar {
     /// The jar's coordinate in Maven repositories.
     pub coordinate: MavenCoordinate,
-    /// Its SHA-256, in lower-case hex.
+    /// The jar's SHA-256, in lower-case hex.
     pub sha256: String,
 }
 
@@ -41,7 +41,7 @@ pub struct MavenCoordinate {
 pub struct JarLockError {
     /// The line, counted from 1.
     pub line: usize,
-    /// What is wrong with it.
+    /// What is wrong with the line.
     pub why: String,
 }
 
@@ -60,7 +60,8 @@ impl MavenCoordinate {
         }
     }
 
-    /// The parts end up in file names and in XML, so only harmless characters are allowed.
+    /// Parses a coordinate. Its parts end up in file names and XML, so only safe characters are
+    /// allowed.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split(':').collect();
         let fits = |part: &&str| {
@@ -106,8 +107,8 @@ impl JarLockFile {
     /// Parses lines of a coordinate and a SHA-256. Empty lines and comments are skipped.
     ///
     /// # Errors
-    /// For the first line of another form, for a jar whose file name an earlier one has already,
-    /// and for a file without any jar.
+    /// For the first malformed line, for two jars with the same file name, and for a file without
+    /// any jar.
     pub fn parse(text: &str) -> Result<Self, JarLockError> {
         let mut jars = Vec::new();
         let mut names = BTreeMap::new();
@@ -170,7 +171,7 @@ mod tests {
     const SUM: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789ABCDEF";
 
     #[test]
-    fn a_lock_is_read_and_sorted() {
+    fn lock_file_is_parsed_and_sorted() {
         let lock = JarLockFile::parse(&format!("# a\n\nb:b:1:linux {SUM}\na:a:2 {SUM}\n")).unwrap();
         let names: Vec<_> = lock
             .jars
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line() {
+    fn invalid_lock_file_is_reported_with_line_number() {
         let why = |text: String| JarLockFile::parse(&text).unwrap_err().to_string();
         assert_eq!(
             why(format!("#\na:b {SUM}")),

@@ -1,4 +1,4 @@
-//! Roots files: the jars that are wanted, from which Maven finds all that they need.
+//! Roots files, which list the direct jar dependencies from which Maven resolves transitive ones.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -9,15 +9,15 @@ use super::checksums::FileChecksums;
 use super::jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
 use super::maven::MavenClient;
 
-/// The goal that copies a project's jars with all that they need.
+/// The Maven goal that copies a project's dependencies, including transitive ones.
 const GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy-dependencies";
 
 /// The content of a roots file.
 #[derive(Debug, Default)]
 pub struct JarRoots {
-    /// The jars that are wanted.
+    /// The direct dependencies.
     pub wanted: Vec<MavenCoordinate>,
-    /// The group and artifact of each jar that is left out, although another needs it.
+    /// The group and artifact of each transitive dependency to exclude.
     excluded: Vec<(String, String)>,
 }
 
@@ -26,7 +26,7 @@ impl JarRoots {
     /// leave out. `#` begins a comment.
     ///
     /// # Errors
-    /// For the first line of another form, and for a file that wants no jar.
+    /// For the first malformed line, and for a file that lists no jar.
     pub fn parse(text: &str) -> Result<Self, JarLockError> {
         let mut roots = Self::default();
         for (index, content) in text.lines().enumerate() {
@@ -53,7 +53,7 @@ impl JarRoots {
         Ok(roots)
     }
 
-    /// Has `mvn` download the jars with all that they need at run time, and returns their lock.
+    /// Runs `mvn` to download the jars and their runtime dependencies, and returns their lock file.
     ///
     /// # Errors
     /// When `mvn` is missing, or does not find a jar.
@@ -71,11 +71,12 @@ impl JarRoots {
         result.map_err(|failure| failure.error)?;
 
         collect_jars(&work.path().join("jars"), &[], &mut lock.jars)?;
-        // Parsing sorts the jars, and refuses two of the same file name.
+        // Parsing sorts the jars, and rejects duplicate file names.
         Ok(JarLockFile::parse(&lock.canonical_text())?)
     }
 
-    /// Coordinates hold no character that is special to XML.
+    /// Renders the `pom.xml`. Coordinates need no XML escaping, since parsing restricts their
+    /// characters.
     fn render_pom(&self) -> String {
         let mut exclusions = String::new();
         for (group, artifact) in &self.excluded {

@@ -1,4 +1,4 @@
-//! The operator's own JDK: where it is and which version, found without running it.
+//! Finds the operator's JDK and its version, without running it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ pub(crate) struct InstalledJdk {
     pub(crate) version: String,
 }
 
-/// Returns the first JDK of this major version. The error lists the versions that are there.
+/// Returns the first JDK of this major version. The error lists the installed versions.
 pub(crate) fn find_jdk(major: &str, homes: &[PathBuf]) -> Result<InstalledJdk, String> {
     let mut other_versions = Vec::new();
     for home in homes {
@@ -64,8 +64,8 @@ impl InstalledJdk {
         };
 
         let mut version = value("JAVA_RUNTIME_VERSION").or_else(|| value("JAVA_VERSION"))?;
-        if let Some(maker) = value("IMPLEMENTOR").filter(|maker| !maker.is_empty()) {
-            version.push_str(&format!(" ({maker})"));
+        if let Some(vendor) = value("IMPLEMENTOR").filter(|vendor| !vendor.is_empty()) {
+            version.push_str(&format!(" ({vendor})"));
         }
         Some(Self {
             home: home.into(),
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_jdk_of_the_wanted_version_is_found() {
+    fn jdk_with_requested_major_version_is_found() {
         let dir = tempfile::tempdir().unwrap();
         let home = |name: &str, release: &str| {
             let home = dir.path().join(name);

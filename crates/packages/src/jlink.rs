@@ -1,4 +1,4 @@
-//! Java runtimes linked from the operator's JDK: the tree of a JRE with the modules asked for.
+//! Builds Java runtimes with the requested modules from the operator's JDK, using `jlink`.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -19,8 +19,8 @@ pub(crate) async fn link_runtime(
     let tool = jdk.home.join("bin/jlink");
     debug!(?tool, ?modules, "running jlink");
     let run = Command::new(&tool)
-        // Not compressed inside: gzip over the whole makes a smaller file to send, and classes
-        // load faster. Native libraries come stripped, so no objcopy is needed.
+        // No `--compress`: gzip over the whole archive makes a smaller upload, and classes load
+        // faster. Native libraries are already stripped, so objcopy is not needed.
         .args([
             "--strip-java-debug-attributes",
             "--no-header-files",

@@ -1,28 +1,28 @@
-//! Packages on the operator's machine: for each request, one complete and checked file to upload.
+//! Resolves packages on the operator's machine: each request yields one verified archive to upload.
 //!
-//! A [`PackageRequest`] goes to [`PackageCache::resolve`], and a [`PackageArchive`] comes back: one
-//! tar file with one SHA-256. It is searched in this order:
+//! [`PackageCache::resolve`] takes a [`PackageRequest`] and returns a [`PackageArchive`]: one tar
+//! file with one SHA-256. It searches in this order:
 //!
 //! 1. a file that the user names;
-//! 2. the user's folder of packages, or a [`bundle`] that was written where there was a network;
+//! 2. the user's folder of packages, or a `bundle` created on a machine with network access;
 //! 3. the local cache;
-//! 4. each [`PackageSource`] of the catalog. The one that gives the package which the cluster has
-//!    already wins.
+//! 4. each [`PackageSource`] of the catalog, preferring the source that yields the package which
+//!    the cluster already runs.
 //!
-//! `package_cache` makes that choice, and `fetch` brings one source into the cache. It uses
+//! `package_cache` makes that choice, and `fetch` fetches from one source into the cache. It uses
 //! `download` for upstream's archives, and the operator's own tools for the rest (`maven`, `pip`,
-//! [`wheels`], `go_program`, `jlink`), since they know the mirrors and proxies. What is built here
-//! is packed by [`archive_writer`], so that the same files give the same SHA-256. [`apt`] is apart
-//! from all this: it fetches a distribution's packages for a host that can't.
+//! `wheels`, `go_program`, `jlink`), since they know the mirrors and proxies. Locally built
+//! packages are packed reproducibly by `archive_writer`. `apt` is separate: it fetches a
+//! distribution's packages for a host that can't reach its mirrors.
 //!
 //! Nothing here connects to the cluster's hosts, and nothing prints: callers get
 //! [`PackageProgress`]. See `docs/concepts/packages.md`.
 
-pub mod apt;
+mod apt;
 mod archive_layout;
 mod archive_parts;
-pub mod archive_writer;
-pub mod bundle;
+mod archive_writer;
+mod bundle;
 mod bundle_entry;
 mod cache_files;
 mod cached_checksum;
@@ -48,8 +48,12 @@ mod retry;
 mod tests;
 mod user_folder;
 mod user_package;
-pub mod wheels;
+mod wheels;
 
+pub use apt::{AptSystem, DESCRIBE_HOST_SCRIPT, FETCH_SCRIPT, apt_errors, host_check_script};
+pub use archive_layout::ArchiveError;
+pub use archive_writer::{files_below, write_tar_gz};
+pub use bundle::{WrittenBundle, write_bundle};
 pub use error::{FailedSource, PackageError};
 pub use file_checksums::file_checksums;
 pub use jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
@@ -61,14 +65,17 @@ pub use request::{
     ArchivePart, GoProgram, PackageRequest, PackageSource, PipDistribution, WheelSet,
 };
 pub use sdtd_model::id::CpuArchitecture;
+pub use wheels::{
+    DEFAULT_PYTHON, HostPlatform, LockError, lock_requirements, without_requirements,
+};
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A file with the package's name, in packages that could otherwise have the same bytes, such as
-/// those of two apps. Hosts name an upload after its SHA-256, so two equal ones at the same time
-/// would damage each other.
+/// The file that holds the package's name, in packages that could otherwise be identical, such as
+/// those of two apps. Hosts name an upload after its SHA-256, so concurrent uploads of identical
+/// packages would corrupt each other.
 pub const NAME_FILE: &str = ".package-name";
 
 /// A checked archive on the operator's machine, ready for upload.
@@ -78,13 +85,13 @@ pub struct PackageArchive {
     pub path: PathBuf,
     /// The file's SHA-256, in lower-case hex.
     pub sha256: String,
-    /// How the file is to be unpacked.
+    /// The archive's format.
     pub format: ArchiveFormat,
-    /// How many leading path components are dropped when it is unpacked.
+    /// The number of leading path components to strip when unpacking.
     pub strip: usize,
     /// The file's length in bytes.
     pub size: u64,
-    /// Where it came from, for people: `maven (105 jars, locked)`.
+    /// A user-facing description of the source, such as `maven (105 jars, locked)`.
     pub origin: String,
 }
 
@@ -98,37 +105,37 @@ pub enum ArchiveFormat {
     TarGz,
 }
 
-/// Progress in getting a package.
+/// A progress event while a package is resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PackageProgress {
-    /// A source is asked for the package.
+    /// A source is being tried.
     Trying {
-        /// The place, for people.
+        /// A user-facing description of the source.
         place: String,
     },
-    /// A source did not have the package; the next one is asked.
+    /// A source did not have the package; the next source is tried.
     Passed {
-        /// The place, for people.
+        /// A user-facing description of the source that failed.
         place: String,
-        /// The next one.
+        /// A user-facing description of the next source.
         next: String,
     },
-    /// Another sdtd is fetching the same package. This one waits and uses the result.
+    /// Another sdtd process is fetching the same package. This process waits and uses the result.
     Waiting,
     /// A download was interrupted, and is tried again after a pause.
     Retrying,
-    /// Bytes of a download that are on disk.
+    /// The progress of a download.
     Bytes {
-        /// How many there are, those of an earlier attempt included.
+        /// The number of bytes on disk, including those from earlier attempts.
         done: u64,
-        /// How many there will be, where the server says so.
+        /// The file's total size, if the server reports it.
         total: Option<u64>,
     },
-    /// Jars that Maven has found.
+    /// The progress of Maven fetching jars.
     Jars {
-        /// How many there are.
+        /// The number of jars fetched so far.
         done: usize,
-        /// How many there will be.
+        /// The number of jars in the lock file.
         total: usize,
     },
 }
@@ -154,5 +161,5 @@ impl PackageProgress {
     }
 }
 
-/// A function that is called with each step of progress.
+/// A callback for progress events.
 pub(crate) type ProgressListener<'a> = &'a (dyn Fn(PackageProgress) + Send + Sync);

@@ -1,4 +1,4 @@
-//! The programs on the operator's machine that fetch packages, and whether they are there.
+//! The tools on the operator's machine that fetch packages, and whether they are installed.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -10,14 +10,14 @@ use super::{PackageCache, PackageSource};
 pub enum LocalTool {
     /// Maven, for jars.
     Maven,
-    /// Go, for programs that are written in it.
+    /// Go, for Go programs.
     Go,
     /// pip, for Python's wheels and source distributions.
     Pip,
 }
 
 impl LocalTool {
-    /// Returns the tool that a source takes; `None` if it takes none of them.
+    /// Returns the tool that a source requires; `None` if it requires none of these.
     pub(crate) fn of_source(source: &PackageSource) -> Option<Self> {
         match source {
             PackageSource::Maven { .. } => Some(Self::Maven),
@@ -37,7 +37,7 @@ impl LocalTool {
         }
     }
 
-    /// Returns the name of Debian's package of it, such as `maven`.
+    /// Returns the name of the tool's Debian package, such as `maven`.
     #[must_use]
     pub fn debian_package(self) -> &'static str {
         match self {

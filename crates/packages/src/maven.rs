@@ -1,7 +1,7 @@
 //! Packages assembled from locked jars, fetched by the operator's own `mvn`.
 //!
-//! Maven knows the company's mirror, proxy and passwords; asking it for each jar by its
-//! coordinate, without what the jar depends on, needs nothing else from the repository.
+//! Maven knows the organization's mirror, proxy and credentials. Each jar is requested by its
+//! coordinate, without transitive dependencies, so nothing else is needed from the repository.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -19,15 +19,15 @@ use super::checksums::{ExpectedChecksum, FileChecksums};
 use super::jar_lock_file::JarLockFile;
 use super::{PackageError, PackageProgress, ProgressListener, archive_writer};
 
-/// Maven's goal, with its full name: on a dead network, Maven searches long for a short one.
+/// The fully qualified Maven goal. Resolving a short prefix is slow if the network is down.
 const GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy";
 
-/// The same goal in the last version that reads no POMs. Later ones, as Maven 3.9 chooses them,
-/// fail if a mirror has a jar, but not the parent of its POM.
+/// The same goal in the last plugin version that reads no POMs. Later versions, which Maven 3.9
+/// selects, fail if a mirror has a jar but not its parent POM.
 const GOAL_WITHOUT_POMS: &str = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy";
 
-/// How long Maven may write nothing: as long as a big jar may take on a slow line.
-const SILENCE: Duration = Duration::from_secs(300);
+/// How long Maven may print nothing: enough to download a large jar over a slow connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs the local `mvn` to download jars, or when offline to copy them from its local repository.
 #[derive(Clone, Debug)]
@@ -119,9 +119,9 @@ impl MavenClient {
                 "-Dstyle.color=never",
                 "-Daether.connector.connectTimeout=5000",
             ])
-            // Maven 3.8 waits for a connection as long as the longer of the two says.
+            // Maven 3.8 uses the larger of the two timeouts for connecting.
             .args(["-Daether.connector.requestTimeout=10000", goal])
-            // A jar that was missing yesterday may be there today; offline, what is here is used.
+            // `-U` retries jars that were missing earlier; `-o` uses only the local repository.
             .arg(if self.offline { "-o" } else { "-U" })
             .current_dir(work)
             .stdin(Stdio::null())
@@ -131,7 +131,7 @@ impl MavenClient {
 
         debug!(program = ?self.program, goal, offline = self.offline, "running Maven");
         let mut child = command.spawn().map_err(|error| self.start_error(&error))?;
-        let said = match child.stdout.take() {
+        let output = match child.stdout.take() {
             Some(stdout) => read_output(stdout, lock, progress).await?,
             None => MavenOutput::default(),
         };
@@ -142,8 +142,8 @@ impl MavenClient {
         if status.success() {
             Ok(())
         } else {
-            debug!(%status, errors = ?said.errors, "Maven failed");
-            Err(classify_failure(&said, status))
+            debug!(%status, errors = ?output.errors, "Maven failed");
+            Err(classify_failure(&output, status))
         }
     }
 
@@ -157,7 +157,7 @@ impl MavenClient {
     }
 }
 
-/// What a run of Maven has printed.
+/// The relevant parts of Maven's output.
 #[derive(Default)]
 struct MavenOutput {
     errors: Vec<String>,
@@ -180,7 +180,7 @@ async fn read_output(
     let mut lines = BufReader::new(stdout).lines();
 
     loop {
-        let line = match timeout(SILENCE, lines.next_line()).await {
+        let line = match timeout(IDLE_TIMEOUT, lines.next_line()).await {
             Ok(Ok(Some(line))) => line,
             Ok(Ok(None)) => return Ok(output),
             Ok(Err(error)) => {
@@ -188,7 +188,7 @@ async fn read_output(
                 return Ok(output);
             }
             Err(_) => {
-                let why = format!("mvn printed nothing for {} seconds", SILENCE.as_secs());
+                let why = format!("mvn printed nothing for {} seconds", IDLE_TIMEOUT.as_secs());
                 return Err(MavenFailure {
                     error: PackageError::Tool { why },
                     network: true,
@@ -214,7 +214,7 @@ async fn read_output(
 }
 
 fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
-    const NETWORK: [&str; 6] = [
+    const NETWORK_ERRORS: [&str; 6] = [
         "Could not transfer",
         "Connect to ",
         "Connection refused",
@@ -225,9 +225,9 @@ fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
     let errors = &output.errors;
     let network = errors
         .iter()
-        .any(|line| NETWORK.iter().any(|word| line.contains(word)));
+        .any(|line| NETWORK_ERRORS.iter().any(|word| line.contains(word)));
 
-    // Maven puts its own words before and after the reason.
+    // Strip the boilerplate that Maven puts before and after the reason.
     let first = errors.iter().find(|line| !line.is_empty()).map(|line| {
         let line = line.split(" -> [Help").next().unwrap_or(line);
         line.split_once("(default-cli) on project package: ")
@@ -268,19 +268,19 @@ fn check_jars(
 fn render_pom(lock: &JarLockFile, jars: &Path) -> String {
     let mut items = String::new();
     for jar in &lock.jars {
-        let of = &jar.coordinate;
-        let classifier = of.classifier.as_ref();
+        let coordinate = &jar.coordinate;
+        let classifier = coordinate.classifier.as_ref();
         let classifier = classifier.map(|c| format!("<classifier>{c}</classifier>"));
-        // A String takes all that is written. Coordinates hold no character special to XML.
+        // Writing to a `String` can't fail. Coordinates contain no characters that XML must escape.
         let _ = writeln!(
             items,
             "<artifactItem><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>\
              {}<destFileName>{}</destFileName></artifactItem>",
-            of.group,
-            of.artifact,
-            of.version,
+            coordinate.group,
+            coordinate.artifact,
+            coordinate.version,
             classifier.unwrap_or_default(),
-            of.file_name(),
+            coordinate.file_name(),
         );
     }
 

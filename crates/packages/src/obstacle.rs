@@ -1,29 +1,29 @@
-//! What keeps this machine from a package, found out before any download.
+//! Detects, before any download, why this machine can't get a package.
 
 use super::local_tools::LocalTool;
 use super::package_cache::find_own_program;
 use super::{PackageCache, PackageError, PackageRequest, PackageSource};
 
-/// What keeps this machine from a package, as far as it shows without the network.
+/// A reason why this machine can't get a package, detectable without network access.
 #[derive(Debug)]
 pub enum PackageObstacle {
-    /// The locked source takes a tool that is not installed.
+    /// The locked source requires a tool that is not installed.
     MissingTool {
         /// The tool.
         tool: LocalTool,
-        /// Whether another source does without it.
+        /// Whether another source works without the missing tool.
         has_other_source: bool,
     },
-    /// The package can't be made here, whatever is installed.
+    /// The package can't be built on this machine, whichever tools are installed.
     Impossible(PackageError),
 }
 
 impl PackageCache {
-    /// Returns what keeps this machine from a package; `None` if it has the package, or all that it
-    /// takes to fetch it. Downloads nothing.
+    /// Returns why this machine can't get a package; `None` if it has the package or the tools to
+    /// fetch it. Downloads nothing.
     #[must_use]
     pub fn find_obstacle(&self, request: &PackageRequest) -> Option<PackageObstacle> {
-        // What is wrong with the user's own files is reported when they are read.
+        // Problems with user-supplied files are reported when the files are read.
         if self.has_bundle_or_package(request) {
             return None;
         }

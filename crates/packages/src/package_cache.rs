@@ -1,9 +1,9 @@
-//! The local cache of packages, and the order in which their sources are asked.
+//! The local package cache, and the order in which sources are tried.
 //!
-//! 1. A file of the user wins, and no source is asked.
-//! 2. A cluster keeps the package that it has, if any source still gives it.
-//! 3. A source that can't deliver passes on to the next. One that delivers a wrong file ends the
-//!    search.
+//! 1. A user-supplied file takes precedence, and no source is tried.
+//! 2. A cluster keeps the package that it runs, if any source still provides it.
+//! 3. An unavailable source falls back to the next. A source that delivers an invalid file aborts
+//!    the search.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use super::error::FailedSource;
 use super::jar_lock_file::JarLockFile;
 use super::jdk::{self, InstalledJdk};
 use super::local_tools::LocalTool;
-use super::retry::OUTAGE;
+use super::retry::OUTAGE_TIMEOUT;
 use super::user_package::UserPackage;
 use super::{
     CpuArchitecture, PackageArchive, PackageError, PackageProgress, PackageRequest, PackageSource,
@@ -41,7 +41,7 @@ pub struct PackageCache {
     pub(super) net: NetworkAccess,
     pub(super) maven: PathBuf,
     pub(super) apt: PathBuf,
-    /// Whether Maven has failed to reach its repository, so that later runs of it stay offline.
+    /// Whether Maven has failed to reach its repository, so that later Maven runs stay offline.
     pub(super) maven_down: AtomicBool,
     pub(super) jdks: Vec<PathBuf>,
 }
@@ -54,7 +54,7 @@ impl PackageCache {
             packages: None,
             bundle: OnceCell::new(),
             network: true,
-            net: NetworkAccess::new(OUTAGE),
+            net: NetworkAccess::new(OUTAGE_TIMEOUT),
             maven: "mvn".into(),
             apt: "apt-get".into(),
             maven_down: AtomicBool::new(false),
@@ -80,7 +80,7 @@ impl PackageCache {
     /// Opens the user's bundle, if there is one. A bundle file is unpacked into the cache once.
     ///
     /// # Errors
-    /// [`PackageError::Bundle`] if it is damaged or no bundle; [`PackageError::Io`].
+    /// [`PackageError::Bundle`] if the file is damaged or not a bundle; [`PackageError::Io`].
     pub async fn open_bundle(&self, progress: ProgressListener<'_>) -> Result<(), PackageError> {
         let bundle = async || match &self.packages {
             Some(file) if file.is_file() => Ok(Some(
@@ -111,7 +111,7 @@ impl PackageCache {
     ///
     /// `None` only means that [`PackageCache::resolve`] has work to do.
     pub fn find_cached(&self, package_request: &PackageRequest) -> Option<PackageArchive> {
-        // Errors are left to `resolve`, which meets them again.
+        // Errors are ignored here: `resolve` hits them again and reports them.
         if let Some(user_package) = self.find_user_package(package_request).ok()? {
             let known = self
                 .cached_user_package(&user_package, package_request)
@@ -128,12 +128,12 @@ impl PackageCache {
 
     /// Returns a package from the user's files or the cache, or downloads or builds it.
     ///
-    /// If no source gives the package that the cluster has, that of the first source that works is
-    /// returned.
+    /// If no source provides the package that the cluster runs, returns the package of the first
+    /// source that works.
     ///
     /// # Errors
-    /// A file that is wrong ends the search with its error. [`PackageError::NotFound`] lists all
-    /// places that were asked in vain, each with its reason.
+    /// An invalid file aborts the search with its error. [`PackageError::NotFound`] lists every
+    /// source that was tried, with the reason why it failed.
     pub async fn resolve(
         &self,
         package_request: &PackageRequest,
@@ -161,8 +161,8 @@ impl PackageCache {
         self.try_sources(package_request, &sources, progress).await
     }
 
-    /// Damage to the cache's copy of a bundle is no error. The package is unpacked again if the
-    /// bundle is open, and else deleted, so that the sources are asked.
+    /// Repairs a damaged package in the cache's unpacked copy of a bundle. The package is unpacked
+    /// again if the bundle is open; otherwise it is deleted, so that the sources are tried.
     async fn repair_unpacked_copy(&self, request: &PackageRequest) -> Result<(), PackageError> {
         let copy = self.find_user_package(request)?;
         let Some(copy) =
@@ -200,7 +200,7 @@ impl PackageCache {
         sources
     }
 
-    /// Returns a cached package that no source could improve on; `None` if there is none.
+    /// Returns a cached package, unless a source might provide a preferable package.
     async fn choose_cached(
         &self,
         package_request: &PackageRequest,
@@ -213,7 +213,7 @@ impl PackageCache {
             {
                 return Some(archive);
             }
-            // An archive from the time before a tool was installed must not hide the locked source.
+            // An archive cached before the tool was installed must not shadow the locked source.
             let has_tool = LocalTool::of_source(source).is_some_and(|tool| self.has_tool(tool));
             if is_first_package && has_tool {
                 break;
@@ -222,7 +222,8 @@ impl PackageCache {
         None
     }
 
-    /// Asks the sources until one gives the package: that of the cluster, if it has one.
+    /// Tries the sources in order until one provides the package that the cluster runs, or any
+    /// package if the cluster has none yet.
     async fn try_sources(
         &self,
         package_request: &PackageRequest,
@@ -233,7 +234,7 @@ impl PackageCache {
         let mut tried = self.describe_local_misses(package_request);
         let mut wrong_architecture = None;
         let mut has_other_errors = false;
-        // The first package that is good, but not the one that the cluster has.
+        // The first valid package that differs from the one that the cluster runs.
         let mut different = None;
 
         if let Some(first) = sources.first() {
@@ -242,7 +243,7 @@ impl PackageCache {
         }
 
         for (n, source) in sources.iter().enumerate() {
-            // A pinned archive that the cluster runs from was tried first.
+            // Skip pinned archives: if the cluster ran one of them, it would have been tried first.
             if different.is_some() && source.pinned_sha256().is_some() {
                 continue;
             }
@@ -332,8 +333,8 @@ impl PackageCache {
         vec![user_place, cache]
     }
 
-    /// Finds the user's own file of a package: the named one, else one in their bundle or folder,
-    /// else the cluster's own from a bundle of an earlier run.
+    /// Finds a user-supplied package: the file that the inventory names, else a file in the user's
+    /// bundle or folder, else the cluster's package in a bundle that an earlier run unpacked.
     fn find_user_package(
         &self,
         package_request: &PackageRequest,
@@ -421,8 +422,8 @@ impl PackageCache {
         Some(CachedChecksum::read_current(&with_ending(&file, ".json"), &file)?.into_archive())
     }
 
-    /// Like [`Self::cached_from`], but hashes a file again whose time has changed, as copying the
-    /// cache does.
+    /// Like [`Self::cached_from`], but hashes a file again if its mtime has changed, as happens
+    /// when the cache is copied.
     pub(super) async fn recheck_cached(
         &self,
         package_request: &PackageRequest,
@@ -438,8 +439,8 @@ impl PackageCache {
         renewed.await.ok()?.map(CachedChecksum::into_archive)
     }
 
-    /// The file's name has a hash of all that determines its content. So a changed source finds no
-    /// outdated file.
+    /// Returns the cache file of a source's package. The name includes a hash of all inputs that
+    /// determine the content, so a changed source never finds a stale file.
     pub(super) fn cache_path(
         &self,
         package_request: &PackageRequest,
@@ -503,7 +504,7 @@ impl PackageCache {
         Ok(self.cache.join(name.replace(['/', '\0'], "_")))
     }
 
-    /// `jlink` makes runtimes only for the architecture of its own JDK.
+    /// Finds the JDK for a runtime request. `jlink` only builds for its own JDK's architecture.
     pub(super) fn find_jdk_for(
         &self,
         package_request: &PackageRequest,

@@ -15,7 +15,7 @@ use super::{PackageError, PipDistribution, archive_writer};
 
 /// Downloads a distribution, and packs its wanted folder as `work/package`.
 ///
-/// `pip` compares the checksum before it runs any code of the distribution.
+/// `pip` verifies the checksum before it runs any code of the distribution.
 pub(crate) async fn build_package(
     distribution: &PipDistribution,
     work: &Path,

@@ -1,4 +1,4 @@
-//! Reads responses of servers, and saves the version of a remote file beside its partial download.
+//! Interprets HTTP responses, and stores a remote file's validator next to its partial download.
 
 use std::error::Error;
 use std::fs;
@@ -30,7 +30,8 @@ impl RemoteFileVersion {
         }
     }
 
-    /// Without a mark, nothing would show that the server's file has changed in between.
+    /// Whether a partial download of `url` can be resumed. Without a validator, a change of the
+    /// remote file could not be detected.
     pub(crate) fn can_continue(&self, url: &str) -> bool {
         self.url == url && self.mark.is_some()
     }
@@ -50,7 +51,7 @@ impl RemoteFileVersion {
 
 /// Deletes a partial download and the version that is saved beside it.
 ///
-/// The version goes first, so that no other bytes are taken for it.
+/// The version is deleted first, so that it can never be attributed to other data.
 pub(crate) fn delete_partial_file(part: &Path) -> Result<(), PackageError> {
     for path in [with_ending(part, ".json"), part.to_owned()] {
         match fs::remove_file(&path) {
@@ -63,7 +64,7 @@ pub(crate) fn delete_partial_file(part: &Path) -> Result<(), PackageError> {
     Ok(())
 }
 
-/// Returns the position of the first byte, and the length of the whole file.
+/// Parses `Content-Range` into the offset of the first byte and the total size of the file.
 pub(crate) fn parse_content_range(response: &Response) -> (Option<u64>, Option<u64>) {
     let header = response
         .headers()

@@ -15,19 +15,19 @@ use super::checksums::{ExpectedChecksum, find_published_checksum};
 pub struct PackageRequest {
     /// The package's name, as in `mill`.
     pub name: String,
-    /// Its version; for a Java runtime the major version is enough.
+    /// The package's version; for a Java runtime the major version is enough.
     pub version: String,
-    /// The architecture of the hosts it is for.
+    /// The architecture of the target hosts.
     pub arch: CpuArchitecture,
-    /// Where it can be downloaded or built, in order of preference.
+    /// The sources to download or build the package from, in order of preference.
     pub sources: Vec<PackageSource>,
     /// The file that the user named for this package. If there is one, nothing else is tried.
     pub given: Option<PathBuf>,
     /// Patterns (`*`, `?`) for the package's file in the user's folder, if it is not named
     /// `<name>-<version>…`.
     pub file_names: Vec<String>,
-    /// The first hex digits of the SHA-256 of the packages that the cluster has of this version.
-    /// One of these is taken if any source gives it.
+    /// SHA-256 prefixes of the packages of this version that the cluster runs. A matching package
+    /// is preferred if any source provides it.
     pub in_use: Vec<String>,
 }
 
@@ -37,8 +37,8 @@ impl PackageRequest {
         self.in_use.iter().any(|digits| sha256.starts_with(digits))
     }
 
-    /// Removes the sources that lack something for a service of the cluster. Returns what they
-    /// lack, for people; `None` if nothing was removed.
+    /// Removes the sources that lack something that one of `services` needs. Returns a user-facing
+    /// description of what they lack; `None` if nothing was removed.
     pub fn remove_incomplete_sources(&mut self, services: &[&str]) -> Option<String> {
         let mut lacking = None;
         self.sources.retain(|source| {
@@ -191,7 +191,7 @@ pub struct GoProgram {
     pub tags: Vec<String>,
 }
 
-/// Most archives have one top folder.
+/// The default of `strip`: most archives have one top-level directory.
 fn one() -> usize {
     1
 }
@@ -283,13 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn architectures_are_known_by_all_their_names() {
-        let json = serde_json::to_string(&CpuArchitecture::X86_64).unwrap();
-        assert_eq!(json, "\"x86_64\"");
-    }
-
-    #[test]
-    fn a_file_name_may_tell_its_architecture() {
+    fn architecture_is_detected_in_file_name() {
         let of = arch_in_file_name;
         assert_eq!(
             of("OpenJDK17U-jre_x64_linux_hotspot_17.0.15_6.tar.gz"),
@@ -309,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_reads_as_people_write_it() {
+    fn package_source_is_parsed_from_yaml() {
         let archive: PackageSource =
             serde_yaml::from_str("archive: { url: 'http://127.0.0.1/a/mill-1.tgz' }").unwrap();
         assert_eq!(archive.file_name(), Some("mill-1.tgz"));

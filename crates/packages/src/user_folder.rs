@@ -6,22 +6,22 @@ use std::path::{Path, PathBuf};
 use super::request::arch_in_file_name;
 use super::{CpuArchitecture, PackageError, PackageRequest, PackageSource};
 
-/// The endings of archives that can be used.
-const ENDINGS: [&str; 3] = [".tar", ".tgz", ".tar.gz"];
+/// The file extensions of supported archives.
+const ARCHIVE_EXTENSIONS: [&str; 3] = [".tar", ".tgz", ".tar.gz"];
 
-/// Endings of archives that are published beside a release and are never installed.
-const OTHER: [&str; 5] = ["-src", "-source", "-sources", "-site-docs", "-javadoc"];
+/// Name suffixes of source and documentation archives, which are never installed.
+const IGNORED_SUFFIXES: [&str; 5] = ["-src", "-source", "-sources", "-site-docs", "-javadoc"];
 
 /// How well a file's name fits a package, the best first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum NameFit {
-    /// It is the name of upstream's archive.
+    /// The name equals that of upstream's archive.
     Upstream,
-    /// It is `<name>-<version>` with an archive's ending.
+    /// The name is `<name>-<version>` plus an archive extension.
     Exact,
-    /// It begins so.
+    /// The name starts with `<name>-<version>`.
     Prefix,
-    /// It matches a pattern of the catalog, and names the architecture.
+    /// The name matches a pattern of the catalog, and includes the architecture.
     PatternWithArchitecture,
     Pattern,
 }
@@ -66,7 +66,7 @@ pub(crate) fn find_package_file(
     }
 
     names.retain(|name| is_usable_archive(name, package_request.arch));
-    // The main archive of a source with parts is no package by itself; it only saves its download.
+    // The main archive of a multi-part source is not a package; it only replaces its download.
     let sources = package_request.sources.iter();
     for part in sources.filter_map(PackageSource::main_part) {
         names.retain(|name| part.file_name() != Some(name));
@@ -80,8 +80,8 @@ pub(crate) fn find_package_file(
         return Ok(None);
     };
     names.retain(|name| NameFit::of(name, package_request) == Some(best));
-    if let [one] = &names[..] {
-        return Ok(Some(folder.join(one)));
+    if let [name] = &names[..] {
+        return Ok(Some(folder.join(name)));
     }
 
     names.sort();
@@ -97,14 +97,16 @@ pub(crate) fn is_named_by(file: &Path, source: &PackageSource) -> bool {
 }
 
 fn strip_archive_ending(name: &str) -> Option<&str> {
-    ENDINGS.iter().find_map(|ending| name.strip_suffix(ending))
+    ARCHIVE_EXTENSIONS
+        .iter()
+        .find_map(|ending| name.strip_suffix(ending))
 }
 
-/// A tar archive, not of sources or docs, that names no other architecture.
+/// Whether `name` is a tar archive, not of sources or docs, and not for another architecture.
 fn is_usable_archive(name: &str, arch: CpuArchitecture) -> bool {
-    let fits = arch_in_file_name(name).is_none_or(|its| its == arch);
+    let fits = arch_in_file_name(name).is_none_or(|named| named == arch);
     fits && strip_archive_ending(name)
-        .is_some_and(|stem| !OTHER.iter().any(|other| stem.ends_with(other)))
+        .is_some_and(|stem| !IGNORED_SUFFIXES.iter().any(|other| stem.ends_with(other)))
 }
 
 /// Whether a name starts with `<name>-<version>`, and not with a longer version: 3.9.1 is not
@@ -114,7 +116,7 @@ fn starts_with_version(file: &str, name: &str, version: &str) -> bool {
         .strip_prefix(name)
         .and_then(|rest| rest.strip_prefix('-'));
     let rest = rest.and_then(|rest| rest.strip_prefix(version));
-    rest.is_some_and(|rest| rest.starts_with(['-', '_']) || ENDINGS.contains(&rest))
+    rest.is_some_and(|rest| rest.starts_with(['-', '_']) || ARCHIVE_EXTENSIONS.contains(&rest))
 }
 
 /// Whether a whole file name matches a pattern with `*` and `?`.
@@ -137,8 +139,8 @@ pub(crate) fn matches_pattern(pattern: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::tests::support::request;
     use super::*;
+    use crate::tests::support::request;
 
     fn choose(package_request: &PackageRequest, files: &[&str]) -> Result<Option<String>, String> {
         let dir = tempfile::tempdir().unwrap();
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_this_version_is_found_by_each_of_its_names() {
+    fn package_file_is_found_by_each_name_form() {
         let mut mill = request("mill", "3.9.1");
         mill.file_names = vec!["mill_2.1?-3.9.1.t*".into()];
         let some = |name: &str| Ok(Some(name.to_owned()));
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn upstreams_own_name_goes_first() {
+    fn upstream_file_name_takes_precedence() {
         let mut wanted = request("loom", "3.8.4");
         wanted.sources = vec![PackageSource::Archive {
             url: "http://127.0.0.1/x/apache-loom-3.8.4-bin.tar.gz".into(),

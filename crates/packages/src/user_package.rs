@@ -13,7 +13,7 @@ use super::{CpuArchitecture, PackageError, PackageSource};
 pub(crate) struct UserPackage {
     pub(crate) file: PathBuf,
     expected: Vec<ExpectedChecksum>,
-    /// The number of path components to drop and the origin, if it is from a bundle.
+    /// For a package from a bundle: the number of path components to strip, and the origin.
     bundled: Option<(usize, String)>,
 }
 
@@ -27,8 +27,8 @@ impl UserPackage {
         }
     }
 
-    /// Creates a package from a file in the user's folder. One with the name of upstream's archive
-    /// has that `source`, and must have its checksums.
+    /// Creates a package from a file in the user's folder. If the file is named like upstream's
+    /// archive, `source` is that archive, and the file must match its checksums.
     pub(crate) fn from_user_folder(
         file: PathBuf,
         source: Option<&PackageSource>,
@@ -89,8 +89,8 @@ impl UserPackage {
         }
     }
 
-    /// A bundle's manifest knows how many path components to drop, so its number wins over the
-    /// detected one.
+    /// Overrides the detected number of path components to strip with the one from the bundle's
+    /// manifest, if any.
     pub(crate) fn apply_manifest(&self, cached: CachedChecksum) -> CachedChecksum {
         match &self.bundled {
             Some((strip, _)) => cached.with_strip(*strip),

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::{ConnectorName, HostName, ServiceName};
 
-/// The connectors of each deployed service that runs some; `None` if none of its workers answers.
+/// The connectors of each deployed service that runs connectors; `None` if none of its workers
+/// responds.
 pub type ConnectorsByService = BTreeMap<ServiceName, Option<Vec<ObservedConnector>>>;
 
 /// A change of the connectors of a service.
@@ -14,56 +15,56 @@ pub type ConnectorsByService = BTreeMap<ServiceName, Option<Vec<ObservedConnecto
 pub struct ConnectorChange {
     /// The service.
     pub service: ServiceName,
-    /// Its hook that makes the change.
+    /// The service's hook that makes the change.
     pub agent: String,
-    /// Its description for people.
+    /// A human-readable description of the change.
     pub text: String,
-    /// What is done.
+    /// The request to the agent.
     pub action: ConnectorAction,
 }
 
-/// What an agent is asked to do. It may be asked again without harm.
+/// A request to a connector agent. Every request is idempotent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum ConnectorAction {
-    /// Gives a connector these settings, restarts its failed tasks, and waits until it works.
+    /// Sets a connector's config, restarts its failed tasks, and waits until the connector works.
     Put {
         /// The connector.
         name: ConnectorName,
-        /// All its settings, by upstream key.
+        /// The connector's complete config, by upstream key.
         config: BTreeMap<String, String>,
     },
-    /// Removes the connectors that sdtd has created, except these. Their offsets stay.
+    /// Removes the connectors that sdtd has created, except those in `names`. Offsets are kept.
     KeepOnly {
         /// The connectors that stay.
         names: BTreeSet<ConnectorName>,
     },
 }
 
-/// What one worker says about a connector.
+/// One worker's report on a connector.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ConnectorReport {
-    /// Its name.
+    /// The connector's name.
     pub name: String,
-    /// Its settings, if sdtd has created it. Somebody may have put a secret there, so they are not
-    /// passed on.
+    /// The connector's config, if sdtd created the connector. It may contain secrets, so it is
+    /// never serialized.
     #[serde(default, skip_serializing)]
     pub config: Option<BTreeMap<String, String>>,
-    /// The number of its tasks on all workers.
+    /// The number of the connector's tasks across all workers.
     pub task_count: usize,
     /// The state of the connector itself, apart from its tasks.
     #[serde(flatten)]
     pub own: TaskReport,
-    /// The tasks on this worker. Only its own word shows that a task's worker is alive.
+    /// The tasks on this worker. Only a worker's own report proves that the worker is alive.
     pub tasks: Vec<TaskReport>,
 }
 
 /// The state of a task, or of a connector apart from its tasks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TaskReport {
-    /// Its state.
+    /// The state of the task or connector.
     pub state: ConnectorState,
-    /// The cause of that state, or a note; may be empty.
+    /// The cause of the state, or a note; may be empty.
     #[serde(default)]
     pub detail: String,
 }
@@ -72,22 +73,22 @@ pub struct TaskReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConnectorState {
-    /// It has ended with an error, and stays so until a deploy restarts it.
+    /// The connector or task ended with an error, and stays failed until a deploy restarts it.
     Failed,
-    /// The system that it reads or writes fails, and it keeps trying.
+    /// The external system is failing, and the connector or task keeps retrying.
     Retrying,
-    /// No worker that answers runs it.
+    /// No responding worker runs the connector or task.
     Unassigned,
-    /// Somebody has paused it.
+    /// The connector or task was paused.
     Paused,
-    /// It works, but has lately put bad messages aside.
+    /// The connector or task works, but has recently rejected bad messages.
     Rejecting,
-    /// It works.
+    /// The connector or task works.
     Running,
 }
 
 impl ConnectorState {
-    /// Returns its name, as in JSON.
+    /// Returns the state's name, as in JSON.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -107,23 +108,23 @@ impl ConnectorState {
     }
 }
 
-/// A connector as the reports of all workers show it together.
+/// A connector's status, merged from the reports of all workers.
 #[derive(Debug, Clone, Serialize)]
 pub struct ObservedConnector {
-    /// Its name.
+    /// The connector's name.
     pub name: String,
-    /// Its settings, if sdtd has created it.
+    /// The connector's config, if sdtd created the connector.
     #[serde(skip)]
     pub config: Option<BTreeMap<String, String>>,
-    /// The worst state of itself and of its tasks.
+    /// The worst state among the connector and its tasks.
     pub state: ConnectorState,
-    /// The cause of that state, or a note; may be empty.
+    /// The cause of the state, or a note; may be empty.
     pub detail: String,
-    /// The number of its tasks.
+    /// The number of the connector's tasks.
     pub tasks: usize,
-    /// How many of them work.
+    /// The number of tasks that are processing data.
     pub working_tasks: usize,
-    /// The hosts that have its tasks.
+    /// The hosts that run the connector's tasks.
     pub hosts: BTreeSet<HostName>,
 }
 
@@ -140,7 +141,8 @@ pub fn join_reports<'a>(
     let mut connectors = Vec::new();
     for reports in by_name.into_values() {
         let (_, first) = reports[0];
-        let tasks = Vec::from_iter(reports.iter().flat_map(|(_, report)| &report.tasks));
+        let tasks = reports.iter().flat_map(|(_, report)| &report.tasks);
+        let tasks: Vec<_> = tasks.collect();
         let missing = (tasks.len() < first.task_count.max(1)).then(|| TaskReport {
             state: ConnectorState::Unassigned,
             detail: "a task waits for a worker".to_owned(),
@@ -152,7 +154,9 @@ pub fn join_reports<'a>(
         let worst = all.min_by_key(|task| (task.state, task.detail.is_empty()));
         let worst = worst.unwrap_or(&first.own);
 
-        let with_tasks = reports.iter().filter(|(_, one)| !one.tasks.is_empty());
+        let with_tasks = reports
+            .iter()
+            .filter(|(_, report)| !report.tasks.is_empty());
         connectors.push(ObservedConnector {
             name: first.name.clone(),
             config: first.config.clone(),
@@ -174,15 +178,18 @@ mod tests {
 
     fn join(tasks_by_worker: &[&[&str]]) -> ObservedConnector {
         let host: HostName = "a".parse().unwrap();
-        let reports = Vec::from_iter(tasks_by_worker.iter().map(|states| {
-            let tasks = states
-                .iter()
-                .map(|one| json!({ "state": one, "detail": one }));
-            let tasks = Vec::from_iter(tasks);
-            let report =
-                json!({ "name": "x", "state": "running", "task_count": 2, "tasks": tasks });
-            serde_json::from_value::<ConnectorReport>(report).unwrap()
-        }));
+        let reports: Vec<_> = tasks_by_worker
+            .iter()
+            .map(|states| {
+                let tasks: Vec<_> = states
+                    .iter()
+                    .map(|state| json!({ "state": state, "detail": state }))
+                    .collect();
+                let report =
+                    json!({ "name": "x", "state": "running", "task_count": 2, "tasks": tasks });
+                serde_json::from_value::<ConnectorReport>(report).unwrap()
+            })
+            .collect();
         join_reports(reports.iter().map(|report| (&host, report))).remove(0)
     }
 
@@ -195,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_no_worker_claims_does_not_run() {
+    fn unreported_task_is_unassigned() {
         let connector = join(&[&["running"], &[]]);
         assert_eq!(connector.state, ConnectorState::Unassigned);
         assert_eq!(connector.working_tasks, 1);

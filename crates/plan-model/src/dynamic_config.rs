@@ -16,14 +16,15 @@ pub use crate::service_change::DynamicConfig;
 /// The dynamic configuration drift that drivers found, by running instance.
 pub type DriftByInstance = BTreeMap<InstanceId, DynamicConfigDrift>;
 
-/// What a driver found when it compared a running instance with its desired settings.
+/// The difference that a driver found between a running instance and its desired settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DynamicConfigDrift {
-    /// The changes that it accepts while it runs, for people.
+    /// Human-readable descriptions of the changes that the instance accepts without a restart.
     pub change: Vec<String>,
     /// The keys whose change requires a restart.
     pub not: Vec<String>,
-    /// Whether it has dynamic values that would override its file even after a restart.
+    /// Whether the instance has dynamic values that would override its config file even after a
+    /// restart.
     pub left: bool,
 }
 
@@ -35,7 +36,7 @@ impl DynamicConfig {
         !self.set_by_inventory.is_empty() || self.wanted != self.before
     }
 
-    /// Creates the change with which a driver gives this configuration to the running instance.
+    /// Creates the change with which a driver applies this configuration to the running instance.
     #[must_use]
     pub fn to_change(&self, action: &DriverAction, text: &str) -> ResourceChange {
         ResourceChange {

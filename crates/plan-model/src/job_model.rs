@@ -9,22 +9,22 @@ use sdtd_model::id::{JobName, ServiceName};
 use sdtd_model::{DesiredJob, JobDefinition};
 
 /// One submission of a job: its ID, its definition, and the saved state from which it starts.
-/// The engine keeps it alive until it ends; after that it never runs again.
+/// The engine keeps the run alive until it ends; a run that has ended never runs again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRun {
-    /// Its ID of 32 hexadecimal digits. It is recorded before the submission, which can therefore
-    /// be repeated.
+    /// The run's ID, 32 hexadecimal digits. It is recorded before the submission, which makes
+    /// submitting idempotent.
     pub id: String,
     /// The program and its settings.
     pub definition: JobDefinition,
-    /// The savepoint or checkpoint from which it starts; `None` if it starts without state.
+    /// The savepoint or checkpoint from which the run starts; `None` if it starts without state.
     pub from: Option<String>,
-    /// Whether it ignores the parts of that state for which it has no use, which a later version
-    /// has added.
+    /// Whether the run ignores restored state that it can't use because a later version of the job
+    /// added it.
     #[serde(default)]
     pub ignores_extra_state: bool,
-    /// The saved state that it gives up, since it was told to start without. The engine must not
-    /// continue the checkpoints that the program has placed by itself either.
+    /// The saved state that the run discards because a fresh start was requested. The engine must
+    /// not resume from checkpoints that the program has placed by itself either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discards: Option<String>,
 }
@@ -32,9 +32,9 @@ pub struct JobRun {
 /// The stored record of a job: its latest run, and whether that version has proved to work.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRecord {
-    /// The latest run. All earlier ones have ended.
+    /// The job's latest run. All earlier runs have ended.
     pub run: JobRun,
-    /// Whether its version works.
+    /// Whether the version of the latest run has proved to work.
     pub phase: RolloutPhase,
 }
 
@@ -60,19 +60,19 @@ pub enum JobState {
     /// The engine does not know the run.
     #[default]
     Absent,
-    /// It waits for resources, or for its first checkpoint.
+    /// The run waits for resources, or for its first checkpoint.
     Starting,
-    /// It runs, and has completed a checkpoint since its last failure.
+    /// The run is active, and has completed a checkpoint since its last failure.
     Running,
-    /// It runs and has input, but has made no progress for a while.
+    /// The run is active and has input, but has made no progress for a while.
     Stalled,
-    /// It had a failure, and the engine tries again.
+    /// The run failed, and the engine is retrying.
     Restarting,
-    /// It had a failure, and the engine has given up.
+    /// The run failed, and the engine has given up.
     Failed,
-    /// Somebody stopped or cancelled it.
+    /// The run was stopped or cancelled.
     Stopped,
-    /// It has processed all of its bounded input.
+    /// The run has processed all of its bounded input.
     Finished,
 }
 
@@ -86,7 +86,7 @@ impl JobState {
         )
     }
 
-    /// Returns the state's name for people, which is also its name in JSON.
+    /// Returns the state's display name, which is also its name in JSON.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -106,17 +106,17 @@ impl JobState {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct JobStatus {
-    /// Its state.
+    /// The run's state.
     pub state: JobState,
-    /// A few words for people, such as `12 checkpoints`.
+    /// A short human-readable summary, such as `12 checkpoints`.
     pub detail: String,
-    /// The engine's lines about the failure, if it is restarting or has failed. The last one is the
-    /// root cause.
+    /// The engine's error lines, if the run is restarting or has failed. The last line is the root
+    /// cause.
     pub error: Vec<String>,
     /// The latest saved state that this run wrote. Engines need not report it while the run is
     /// active.
     pub restore_point: Option<String>,
-    /// Its records since its last start.
+    /// The run's record counts since its last start.
     #[serde(flatten)]
     pub flow: JobFlow,
 }
@@ -125,11 +125,11 @@ pub struct JobStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct JobFlow {
-    /// The records that it has read.
+    /// The number of records that the job has read.
     pub records_in: Option<u64>,
-    /// The records that it has written.
+    /// The number of records that the job has written.
     pub records_out: Option<u64>,
-    /// The messages in its topics that it has not read yet.
+    /// The job's consumer lag: the messages in its topics that it has not read yet.
     pub lag: Option<u64>,
 }
 
@@ -138,13 +138,13 @@ pub struct JobFlow {
 pub struct JobReport {
     /// The job's name.
     pub name: String,
-    /// The status of its latest run.
+    /// The status of the job's latest run.
     #[serde(flatten)]
     pub status: JobStatus,
 }
 
 impl JobReport {
-    /// Whether it should do its work and does not. Somebody wanted a stop.
+    /// Whether the job should be working but is not. A stop is deliberate, so it is not a fault.
     #[must_use]
     pub fn is_faulty(&self) -> bool {
         !matches!(
@@ -153,7 +153,7 @@ impl JobReport {
         )
     }
 
-    /// Returns the cause of its failure, or else a few words on its state.
+    /// Returns the root cause of the job's failure, or else a short summary of its state.
     #[must_use]
     pub fn description(&self) -> &str {
         self.status.error.last().unwrap_or(&self.status.detail)
@@ -163,15 +163,15 @@ impl JobReport {
 /// A deployed job: its record, and the present status of its run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedJob {
-    /// Its record.
+    /// The job's stored record.
     pub record: JobRecord,
     /// The status of the record's run.
     pub status: JobStatus,
 }
 
 impl ObservedJob {
-    /// Returns the saved state from which the next run continues: this run's latest, else the one
-    /// it started from. A run that has finished has used up the latter.
+    /// Returns the saved state from which the next run resumes: this run's latest, else the state
+    /// it started from. The starting state of a finished run is not reused.
     #[must_use]
     pub fn restore_point(&self) -> Option<String> {
         let start = self
@@ -196,31 +196,31 @@ pub type EngineJobs = Result<BTreeMap<JobName, ObservedJob>, Problem>;
 /// The jobs of each deployed service that runs jobs.
 pub type JobsByEngine = BTreeMap<ServiceName, EngineJobs>;
 
-/// A planned change of a job, with the agent that makes it and its description for people.
+/// A planned change of a job, with the agent that makes it and a human-readable description.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobChange {
     /// The service that runs the job.
     pub engine: ServiceName,
-    /// The hook of that service that answers requests about jobs.
+    /// The engine's hook that handles requests about jobs.
     pub agent: String,
     /// The job.
     pub job: JobName,
-    /// The description for people.
+    /// A human-readable description of the change.
     pub text: String,
     /// The change.
     pub action: JobAction,
 }
 
 /// A change of a job: deploy a version, stop it, or write a savepoint.
-/// It can be repeated, also after an interruption.
+/// Every action is idempotent, also after an interruption.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobAction {
-    /// Makes this version run. Another version is stopped first, and comes back if this one fails.
+    /// Runs this version. A running version is stopped first, and is restored if the new one fails.
     Deploy(Box<DesiredJob>, JobStart),
     /// Stops the job, and keeps its state.
     Stop,
-    /// Writes a savepoint while the job goes on.
+    /// Writes a savepoint while the job keeps running.
     Savepoint,
 }
 
@@ -228,9 +228,9 @@ pub enum JobAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobStart {
-    /// Its latest state. An unchanged job that has finished stays so.
+    /// The job's latest state. An unchanged job that has finished is not run again.
     Resume,
-    /// Its latest state. A job that has finished runs again.
+    /// The job's latest state. A job that has finished runs again.
     ResumeOrRepeat,
     /// No state.
     Fresh,

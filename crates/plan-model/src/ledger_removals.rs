@@ -1,19 +1,19 @@
-//! The steps that remove what the ledger of a host lists.
+//! The steps that remove the paths listed in a host's ledger.
 
 use sdtd_facts::{Ledger, PathClaim};
 
 use crate::plan::Step;
 
-/// Returns the steps that remove those paths of a ledger that `takes` selects.
+/// Returns the steps that remove the paths of a ledger that `selects` matches.
 ///
-/// Files and trees come first, then folders from the inside out. A folder that others may use goes
-/// only if it is empty, and a borrowed one is emptied and given back.
-pub fn ledger_removals(ledger: &Ledger, takes: impl Fn(&str) -> bool) -> Vec<Step> {
+/// Files and trees come first, then directories from the inside out. A shared directory is removed
+/// only if it is empty; a borrowed one is emptied and gets its original mode and owner back.
+pub fn ledger_removals(ledger: &Ledger, selects: impl Fn(&str) -> bool) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut folders = Vec::new();
-    for (path, claim) in ledger.paths.iter().filter(|(path, _)| takes(path)) {
-        // It goes with the tree that it lies in.
-        if ledger.owned_tree_above(path).is_some_and(&takes) {
+    for (path, claim) in ledger.paths.iter().filter(|(path, _)| selects(path)) {
+        // The path is removed together with the tree that contains it.
+        if ledger.owned_tree_above(path).is_some_and(&selects) {
             continue;
         }
 
@@ -41,13 +41,13 @@ pub fn ledger_removals(ledger: &Ledger, takes: impl Fn(&str) -> bool) -> Vec<Ste
 mod tests {
     use super::*;
 
-    fn shown(text: &str, takes: impl Fn(&str) -> bool) -> Vec<String> {
-        let steps = ledger_removals(&Ledger::parse(text), takes);
+    fn shown(text: &str, selects: impl Fn(&str) -> bool) -> Vec<String> {
+        let steps = ledger_removals(&Ledger::parse(text), selects);
         steps.iter().map(Step::to_string).collect()
     }
 
     #[test]
-    fn what_was_made_last_is_removed_first_and_folders_only_once_they_are_empty() {
+    fn removes_files_first_then_empty_directories_innermost_first() {
         let text = "+ folder \"/etc/a\"\n+ file \"/etc/a/x\"\n+ folder \"/etc/a/b\"\n+ file \"/etc/a/b/y\"\n\
             + tree \"/var/lib/a\"\n+ tree \"/var/lib/a/tmp\"\n+ borrowed 755 pi \"/srv/a\"\n";
         assert_eq!(
@@ -64,9 +64,9 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_within_one_that_stays_is_removed_by_itself() {
+    fn subtree_of_kept_tree_is_removed_separately() {
         let text = "+ tree \"/var/lib/a\"\n+ tree \"/var/lib/a/tmp\"\n+ tree \"/var/lib/a/data\"\n";
-        let takes = |path: &str| path.ends_with("tmp");
-        assert_eq!(shown(text, takes), ["remove /var/lib/a/tmp"]);
+        let selects = |path: &str| path.ends_with("tmp");
+        assert_eq!(shown(text, selects), ["remove /var/lib/a/tmp"]);
     }
 }

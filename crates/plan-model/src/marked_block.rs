@@ -1,4 +1,4 @@
-//! Marked blocks: the lines that sdtd keeps in a file that belongs to others, between a begin mark
+//! Marked blocks: the lines that sdtd manages in a file that it does not own, between a begin mark
 //! and an end mark.
 
 use std::ops::Range;
@@ -15,8 +15,8 @@ pub fn marked_block_end_line(name: &str) -> String {
     format!("# <<< {name} <<<")
 }
 
-/// A mark of a marked block that lacks its counterpart, so that sdtd's lines can't be told from
-/// others.
+/// A begin or end mark without its counterpart, so that sdtd's lines can't be distinguished from
+/// the rest of the file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} is `{mark}`, but the line `{missing}` is missing")]
 pub struct UnpairedBlockMark {
@@ -26,7 +26,7 @@ pub struct UnpairedBlockMark {
     pub mark: String,
     /// The text of the missing counterpart.
     pub missing: String,
-    /// Whether it is the begin mark.
+    /// Whether the unpaired mark is the begin mark.
     pub is_begin: bool,
 }
 
@@ -34,7 +34,7 @@ pub struct UnpairedBlockMark {
 /// its end. All other lines stay as they are.
 ///
 /// # Errors
-/// [`UnpairedBlockMark`] if a mark stands alone.
+/// [`UnpairedBlockMark`] if a mark lacks its counterpart.
 pub fn replace_marked_block(
     text: &str,
     name: &str,
@@ -60,7 +60,7 @@ pub fn replace_marked_block(
 /// are joined.
 ///
 /// # Errors
-/// [`UnpairedBlockMark`] if a mark stands alone.
+/// [`UnpairedBlockMark`] if a mark lacks its counterpart.
 pub fn read_marked_block(text: &str, name: &str) -> Result<Option<String>, UnpairedBlockMark> {
     let blocks = find_marked_blocks(text, name)?;
     let lines: Vec<&str> = text.split('\n').collect();
@@ -76,9 +76,10 @@ fn find_marked_blocks(text: &str, name: &str) -> Result<Vec<Range<usize>>, Unpai
     let begin = marked_block_begin_line(name);
     let end = marked_block_end_line(name);
     let unpaired_mark_error = |line: usize, is_begin: bool| {
-        let (mark, missing) = match is_begin {
-            true => (begin.clone(), end.clone()),
-            false => (end.clone(), begin.clone()),
+        let (mark, missing) = if is_begin {
+            (begin.clone(), end.clone())
+        } else {
+            (end.clone(), begin.clone())
         };
         UnpairedBlockMark {
             line: line + 1,

@@ -12,13 +12,14 @@ use sdtd_model::id::InstanceId;
 use crate::plan::{ResourceChange, RoleRef};
 use crate::service_change::earlier_format::decode_earlier_change;
 
-/// What drivers do while members of a role join, leave or start empty, by when they do it.
+/// The driver changes for members of a role that join, leave or start empty, grouped by when they
+/// are applied.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RoleMoves {
-    /// What happens before any member starts empty.
+    /// The changes that are applied before any member starts empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub first: Vec<ResourceChange>,
-    /// What restores the data of members that started empty.
+    /// The changes that restore the data of members that started empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refill: Vec<ResourceChange>,
     /// The moves in order.
@@ -26,11 +27,12 @@ pub struct RoleMoves {
     /// Members that start empty although they had data.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reinitialized: BTreeSet<InstanceId>,
-    /// What happens once the leaving members have stopped.
+    /// The changes that are applied once the leaving members have stopped.
     pub after_removal: Vec<ResourceChange>,
-    /// The changes that give members the votes which they lack.
+    /// The changes that add members to the voters, if they are not voters yet.
     pub votes: Vec<ResourceChange>,
-    /// Whether only the members' files name the voters, so that none can join or leave.
+    /// Whether the voters are set statically in the members' files, so that no voter can join or
+    /// leave.
     pub fixed: bool,
 }
 
@@ -45,7 +47,7 @@ pub struct MoveRecordLine {
     /// The moves in order.
     #[serde(deserialize_with = "read_changes")]
     pub changes: Vec<ResourceChange>,
-    /// What restores the data of members that start empty.
+    /// The changes that restore the data of members that start empty.
     #[serde(
         default,
         skip_serializing_if = "Vec::is_empty",
@@ -93,7 +95,7 @@ pub fn parse_move_records(text: &str) -> Vec<MoveRecordLine> {
     records
 }
 
-/// Skips unknown changes: the rest of the line counts all the same.
+/// Deserializes changes, skipping unknown kinds so that the rest of the line is still used.
 fn read_changes<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<ResourceChange>, D::Error> {
     let changes = Vec::<Json>::deserialize(json)?;
     Ok(changes.into_iter().filter_map(read_change).collect())

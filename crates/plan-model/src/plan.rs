@@ -22,23 +22,23 @@ use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterC
 /// The version of the plan format. A saved plan of another version is refused.
 pub const FORMAT: u32 = 6;
 
-/// All that a command will change, in order.
+/// All changes that a command will make, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// Format version ([`FORMAT`]).
     pub format: u32,
-    /// The hash of what the plan was made from. A saved plan is refused if that has changed.
+    /// The hash of the plan's inputs. A saved plan is refused if the inputs have changed.
     pub basis: String,
     /// The cluster as it will be, as probes and drivers see it.
     pub view: ClusterView,
-    /// The changes. Each wave follows those that it names.
+    /// The changes. Each wave runs after the waves that it depends on.
     pub waves: Vec<Wave>,
-    /// The number of things that need no change.
+    /// The number of resources on hosts that need no change.
     pub unchanged: usize,
     /// Problems that do not prevent the plan.
     #[serde(default)]
     pub warnings: Vec<Problem>,
-    /// What other commands still have to do afterwards, such as to finalize an upgrade.
+    /// Follow-up work for other commands, such as finalizing an upgrade.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left: Vec<Problem>,
     /// How the plan uses the memory of each host.
@@ -47,7 +47,8 @@ pub struct Plan {
     /// The instances of the view that the cluster did not have before.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub new_instances: BTreeSet<InstanceId>,
-    /// The bytes in the folders whose data it deletes, by host and path, as far as they are known.
+    /// The size in bytes of each data directory that the plan deletes, by host and path, where
+    /// known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub deleted_bytes: BTreeMap<HostName, BTreeMap<String, u64>>,
 }
@@ -91,15 +92,15 @@ impl Plan {
 /// A part of a plan: steps on hosts, then changes by drivers, then changes of jobs and connectors.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Wave {
-    /// What it does, for people; unique in a plan.
+    /// The wave's human-readable title; unique in a plan.
     pub title: String,
-    /// The role that it changes, if it concerns a single one.
+    /// The role that the wave changes, if it concerns a single role.
     pub role: Option<RoleRef>,
-    /// The waves that must be complete before, by index.
+    /// The indexes of the waves that must complete before this wave starts.
     pub after: Vec<usize>,
     /// The waves whose batches on the same host must be done before this wave's batch there.
     pub after_on_host: Vec<usize>,
-    /// How many batches may run at once; `None`: as many as `--forks` allows.
+    /// The maximum number of concurrent batches; `None`: as many as `--forks` allows.
     pub width: Option<u16>,
     /// The probes that the instance of a batch must pass before the batch starts.
     pub before: Vec<Probe>,
@@ -108,32 +109,32 @@ pub struct Wave {
     pub ready: Vec<Probe>,
     /// The probe that finds the instances that must go last; it is repeated before each batch.
     pub restarted_last: Option<Probe>,
-    /// The probe that must hold before another instance is stopped while some are.
+    /// The probe that must pass before another instance is stopped while some are already down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before_next: Option<Probe>,
     /// How unhealthy instances go first, with gates of their own instead of `before`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
-    /// The members of its role during the wave, if they differ from those of the view. They do
-    /// while members join and leave one at a time.
+    /// The members of the wave's role during the wave, if they differ from the members in the
+    /// plan's view. They differ while members join and leave one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeSet<InstanceId>>,
     /// The cluster as probes and drivers see it during a security step, instead of the plan's view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<Arc<ClusterView>>,
-    /// The probe that decides whether a batch is done or skipped when its turn comes.
+    /// The probe that decides, just before a batch would start, whether it runs or is skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provided: Option<Probe>,
-    /// The seconds for which `before` and `ready` are waited for.
+    /// The timeout for `before` and `ready`, in seconds.
     pub within: u64,
     /// The steps, host by host.
     pub batches: Vec<Batch>,
     /// Changes made by drivers, after the batches.
     pub resources: Vec<ResourceChange>,
-    /// Changes of jobs, one after another. A failed one does not prevent the others.
+    /// Changes of jobs, applied sequentially. A failed change does not prevent the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<JobChange>,
-    /// Changes of connectors, in the same way.
+    /// Changes of connectors, applied sequentially. A failed change does not prevent the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub connectors: Vec<crate::connector_model::ConnectorChange>,
 }
@@ -176,9 +177,9 @@ impl fmt::Display for RoleRef {
 pub struct Batch {
     /// The host.
     pub host: HostName,
-    /// The instance that it changes, if it concerns a single one.
+    /// The instance that the batch changes, if it concerns a single instance.
     pub instance: Option<InstanceId>,
-    /// The reasons, for people.
+    /// Human-readable reasons for the batch.
     pub because: Vec<String>,
     /// The steps.
     pub steps: Vec<Step>,
@@ -201,14 +202,14 @@ impl Batch {
     }
 }
 
-/// A [`ServiceChange`] in a plan, with the driver that makes it and its description for people.
+/// A [`ServiceChange`] in a plan, with the driver that makes it and a human-readable description.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ResourceChange {
-    /// The service whose driver makes it.
+    /// The service whose driver makes the change.
     pub service: ServiceName,
     /// The driver's action.
     pub action: DriverAction,
-    /// Its description for people.
+    /// A human-readable description of the change.
     pub text: String,
     /// What the driver has to change.
     pub change: ServiceChange,
@@ -235,7 +236,7 @@ impl ResourceChange {
         }
     }
 
-    /// Creates the change that gives a member its vote.
+    /// Creates the change that adds a member to the quorum's voters.
     #[must_use]
     pub fn add_voter(quorum: &DynamicQuorumSpec, id: &InstanceId) -> Self {
         Self {
@@ -246,7 +247,7 @@ impl ResourceChange {
         }
     }
 
-    /// Creates the change that removes a member's vote.
+    /// Creates the change that removes a member from the quorum's voters.
     #[must_use]
     pub fn remove_voter(quorum: &DynamicQuorumSpec, id: &InstanceId) -> Self {
         Self {
@@ -257,88 +258,89 @@ impl ResourceChange {
     }
 }
 
-/// One change on a host. It can be repeated, and fails if the host is no longer as planned.
+/// One change on a host. A step is idempotent, and fails if the host has changed since planning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum Step {
     /// A system user and group of the same name.
     User {
-        /// Its name.
+        /// The name of the user and the group.
         name: String,
     },
     /// A folder.
     Dir {
-        /// Where.
+        /// The directory's path.
         path: String,
-        /// Who owns it; none: whoever runs the step.
+        /// The directory's owner; `None`: the user that runs the step.
         owner: Option<String>,
-        /// Its permissions, in octal.
+        /// The directory's mode, in octal.
         mode: String,
-        /// How the host's ledger names it, if this makes it.
+        /// How the host's ledger records the directory, if this step creates it.
         #[serde(default)]
         claim: FolderClaim,
     },
     /// A file with a given text.
     File {
-        /// Where.
+        /// The file's path.
         path: String,
-        /// Its text before; none: there is no such file.
+        /// The file's current content; `None`: the file does not exist.
         before: Option<String>,
-        /// Its text after.
+        /// The file's desired content.
         after: String,
-        /// Who owns it; none: whoever runs the step.
+        /// The file's owner; `None`: the user that runs the step.
         owner: Option<String>,
-        /// Its permissions, in octal.
+        /// The file's mode, in octal.
         mode: String,
-        /// Whether it is sdtd's own book-keeping, of no interest to people.
+        /// Whether the file is sdtd's own bookkeeping, of no interest to users.
         #[serde(default)]
         is_internal: bool,
     },
     /// A new key with its certificate, in a file that only its owner can read.
     Certificate {
-        /// Where.
+        /// The PEM file's path.
         path: String,
-        /// Who owns it; none: whoever runs the step.
+        /// The PEM file's owner; `None`: the user that runs the step.
         owner: Option<String>,
-        /// What the certificate says.
+        /// The attributes of the certificate to issue.
         spec: CertificateSpec,
         /// The file's text. Plans leave it empty: the executor generates the key.
         #[serde(skip)]
         pem: String,
     },
-    /// A marked block in a file that belongs to somebody else.
+    /// A marked block in a file that sdtd does not own.
     Block {
         /// The file.
         path: String,
         /// The block's name in its marks.
         name: String,
-        /// Its text before; none: there is no such block.
+        /// The block's current content; `None`: the block does not exist.
         before: Option<String>,
-        /// The text afterwards; `None`: the block is removed.
+        /// The block's desired content; `None`: the block is removed.
         after: Option<String>,
     },
     /// A setting of the running kernel.
     Sysctl {
-        /// Its name, with dots.
+        /// The sysctl key, in dotted form.
         key: String,
-        /// Its value before.
+        /// The current value.
         before: String,
-        /// Its value after.
+        /// The desired value.
         after: String,
     },
     /// A rule for sudo in a file of its own, which is put in place only if `visudo` accepts it. The
     /// ledger does not list it: other clusters, and the run that destroys this one, need it too.
     SudoersRule {
-        /// Where.
+        /// The path of the sudoers file.
         path: String,
         /// The file's only line.
         rule: String,
     },
-    /// A package: sent if it is not there, checked, unpacked aside, renamed into the store.
+    /// A package: uploaded if missing, verified, unpacked in a temporary directory, and renamed
+    /// into the store.
     Package {
-        /// Name of the service it belongs to.
+        /// The name of the service that the package belongs to.
         name: String,
-        /// Its version.
+        /// The package's version.
         version: String,
         /// The SHA-256 of the archive; empty: not fetched yet, so this plan can be read but not
         /// applied.
@@ -349,9 +351,9 @@ pub enum Step {
         size: u64,
         /// Leading path components dropped when unpacking.
         strip: usize,
-        /// Whether it is compressed with gzip.
+        /// Whether the archive is compressed with gzip.
         gzip: bool,
-        /// Who owns the unpacked tree; none: whoever runs the step.
+        /// The owner of the unpacked tree; `None`: the user that runs the step.
         owner: Option<String>,
         /// Files written into the tree where it lacks them: tools in `bin/`.
         tools: BTreeMap<String, String>,
@@ -364,60 +366,60 @@ pub enum Step {
     },
     /// A package of the host's distribution.
     Distribution {
-        /// Its name.
+        /// The package's name.
         package: String,
-        /// The SHA-256 of the offline package upload from this machine, if there is one.
+        /// The SHA-256 of the offline package upload from the operator's machine, if there is one.
         /// Plans never set it: a host installs the package by itself if it can.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         uploaded: Option<String>,
-        /// Units of its own that its installation would start, and that are not to run.
+        /// The package's own units that installing it would start, and that must not run.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         quiet: Vec<String>,
     },
     /// A symbolic link.
     Link {
-        /// Where.
+        /// The link's path.
         path: String,
-        /// What it points at now; none: there is no such link.
+        /// The link's current target; `None`: the link does not exist.
         before: Option<String>,
-        /// What it shall point at.
+        /// The link's desired target.
         to: String,
     },
     /// A hook that runs once only, such as to format a data folder.
     Once {
-        /// Its name.
+        /// The name of the initialization step.
         name: String,
         /// The hook's path on the host.
         hook: String,
-        /// The file that says that it is done.
+        /// The marker file that records that the hook has completed.
         marker: String,
-        /// The user it runs as; none: whoever runs the step.
+        /// The user that runs the hook; `None`: the user that runs the step.
         user: Option<String>,
-        /// Its environment.
+        /// The hook's environment variables.
         env: BTreeMap<String, String>,
-        /// Seconds it may take.
+        /// The hook's timeout in seconds.
         within: u64,
     },
     /// The state of a unit.
     Unit {
         /// The unit, without a suffix.
         unit: String,
-        /// What happens to it.
+        /// The change to the unit.
         to: UnitChange,
-        /// Seconds that stopping may take.
+        /// The stop timeout in seconds.
         within: u64,
     },
     /// Removes a file, link or folder with everything in it.
     Remove {
-        /// Where.
+        /// The path to remove.
         path: String,
-        /// Whether it holds a user's data.
+        /// Whether the path holds a user's data.
         data: bool,
     },
-    /// Fails if a folder has anything in it. It comes before the removal of a folder whose data no
-    /// other instance has, unless the user has asked for their deletion.
+    /// Fails unless a directory is empty. This step precedes the removal of a directory whose data
+    /// no other instance has, unless the user has asked to delete the data.
     RequireEmpty {
-        /// Where.
+        /// The directory's path.
         path: String,
         /// The service whose data the folder is for.
         service: ServiceName,
@@ -425,26 +427,26 @@ pub enum Step {
     /// Renames a data folder to `PATH.damaged`, with a number if that exists, and leaves an empty
     /// one in its place. The cluster owns the renamed folder.
     SetAside {
-        /// Where.
+        /// The data directory's path.
         path: String,
     },
-    /// Removes a folder if nothing is left in it; others may use it, too.
+    /// Removes a directory only if it is empty, since other programs may use it too.
     RemoveEmpty {
-        /// Where.
+        /// The directory's path.
         path: String,
     },
     /// Empties a folder that existed before sdtd used it, and restores its mode and owner.
     GiveBack {
-        /// Where.
+        /// The directory's path.
         path: String,
-        /// Its permissions before, in octal.
+        /// The directory's original mode, in octal.
         mode: String,
-        /// Its owner before.
+        /// The directory's original owner.
         owner: String,
     },
     /// Removes a system user that sdtd created.
     RemoveUser {
-        /// Its name.
+        /// The user's name.
         name: String,
     },
 }
@@ -454,14 +456,14 @@ pub enum Step {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FolderClaim {
-    /// Others may put things there, too: it is removed once it is empty.
+    /// A directory that other programs may use too; it is removed only if it is empty.
     #[default]
     Folder,
-    /// Services write there: it is removed with everything in it.
+    /// A directory that services write to; it is removed recursively.
     Tree,
-    /// It exists already, is empty and belongs to others: it is given back as it was.
+    /// An empty directory that existed before sdtd used it; it is restored to its original state.
     Borrowed,
-    /// Only sdtd uses it, so that the ledger need not name it.
+    /// A directory that only sdtd uses, so the ledger need not list it.
     Internal,
 }
 
@@ -483,23 +485,23 @@ impl FolderClaim {
     }
 }
 
-/// What happens to a unit.
+/// A change of a unit's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UnitChange {
-    /// It starts, now and at boot.
+    /// Starts the unit, and enables it at boot.
     Start,
-    /// It stops, and its process is known to be gone.
+    /// Stops the unit, and confirms that its process has exited.
     Stop,
-    /// It stops and starts again.
+    /// Restarts the unit.
     Restart,
-    /// It reads its files again while it runs.
+    /// Makes the running unit reload its config files.
     Reload,
-    /// Nothing but the record changes: the instance got its new configuration while it ran.
+    /// Only records the new configuration as applied: the instance received it dynamically.
     Adopt,
-    /// It will start at boot; now it is left as it is.
+    /// Enables the unit at boot, without starting it now.
     Enable,
-    /// It stops, and no longer starts at boot.
+    /// Stops the unit, and disables it at boot.
     Disable,
 }
 
@@ -512,7 +514,7 @@ impl Step {
 }
 
 impl fmt::Display for Step {
-    /// Writes the step in a few words for people, such as `new file /etc/a`.
+    /// Writes a short description of the step, such as `new file /etc/a`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::User { name } => write!(f, "user {name}"),
@@ -585,7 +587,7 @@ pub struct ClusterView {
     pub leaving: Vec<InstanceView>,
     /// How the members of each role are probed.
     pub roles: Vec<RoleView>,
-    /// Unreachable hosts: what is on them is neither changed nor waited for.
+    /// Unreachable hosts. Their instances are neither changed nor waited for.
     #[serde(default)]
     pub absent: BTreeSet<HostName>,
     /// Topics whose partitions may start empty where their only replica is lost.
@@ -601,7 +603,7 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
-    /// Returns the services that have a monitor, each with what it may see.
+    /// Returns the services that have a monitor, each with the monitor's access level.
     pub fn list_monitors(&self) -> impl Iterator<Item = (&ServiceName, MonitorAccess)> {
         self.roles
             .iter()
@@ -703,27 +705,28 @@ pub struct RoleView {
     pub verify_outside: Vec<Probe>,
     /// The probes that an instance must pass to be ready.
     pub ready: Vec<Probe>,
-    /// The seconds that it may take to become ready.
+    /// The readiness timeout of an instance, in seconds.
     pub ready_within: u64,
-    /// The seconds that it may take to stop.
+    /// The stop timeout of an instance, in seconds.
     pub stop_within: u64,
-    /// Whether an instance that has ended is not started again while it is waited for.
+    /// Whether an instance that exits is not restarted while sdtd waits for its readiness.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub starts_once: bool,
-    /// Patterns of lines that probes leave in its log.
+    /// Patterns of the lines that probes cause in an instance's log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hidden_log_lines: Vec<String>,
-    /// The acknowledged writes that are lost if most instances lose power together, for people;
-    /// empty if none are.
+    /// A description of the acknowledged writes that are lost if most instances lose power
+    /// simultaneously; empty if none are lost.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub power_cut_loss: String,
-    /// Whether an instance that starts empty gets its data back from others.
+    /// Whether an instance that starts empty recovers its data from its peers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_be_rebuilt: bool,
-    /// What its instances may see of topics; `None` unless the role is a monitor.
+    /// The access that the role's instances have to topics; `None` unless the role is a monitor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitor: Option<MonitorAccess>,
-    /// The name of the port for clients if that is not the first: a load balancer's first endpoint.
+    /// The name of the client port, if it is not the role's first port: a load balancer's first
+    /// endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_port: Option<String>,
 }
@@ -731,40 +734,40 @@ pub struct RoleView {
 /// An instance as probes and drivers see it: addresses, ports, version, unit and files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceView {
-    /// Its ID, written `SERVICE.ROLE@HOST`.
+    /// The instance's ID, written `SERVICE.ROLE@HOST`.
     pub id: InstanceId,
-    /// Its number, if its role has numbers.
+    /// The instance's number, if its role numbers its members.
     pub number: Option<u32>,
-    /// The address at which others reach it.
+    /// The address at which other hosts reach the instance.
     pub address: String,
-    /// The address at which its own host reaches it.
+    /// The address at which the instance is reached from its own host.
     pub local_address: String,
     /// The address for clients outside the cluster's network, as `address:port`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<String>,
-    /// Its ports by name; clients use the first one.
+    /// The instance's ports by name; clients use the first port.
     pub ports: indexmap::IndexMap<String, u16>,
-    /// The ports to which sdtd connects with TLS, by their own names and by those of the ports that
-    /// they replace.
+    /// The ports to which sdtd connects with TLS. Each is listed under its own name, and under the
+    /// name of the port that it replaces.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tls_ports: BTreeMap<String, u16>,
-    /// The version that it should run.
+    /// The version that the instance should run.
     pub version: String,
-    /// Its unit, without a suffix.
+    /// The name of the instance's unit, without a suffix.
     pub unit: String,
-    /// The user that runs it; `None`: the user of sdtd.
+    /// The user that runs the instance; `None`: the user that runs sdtd.
     pub user: Option<String>,
-    /// Its log file.
+    /// The path of the instance's log file.
     pub log: String,
-    /// The folder of its hook scripts on the host.
+    /// The directory of the instance's hook scripts on the host.
     pub hooks: String,
-    /// The environment variables of its hook scripts.
+    /// The environment variables of the instance's hook scripts.
     pub env: BTreeMap<String, String>,
 }
 
 impl InstanceView {
-    /// Returns the port to which probes and drivers connect for a name: the TLS port that replaces
-    /// it, else itself.
+    /// Returns the port to which probes and drivers connect for a port name: the TLS port that
+    /// replaces the named port, if any, else the named port.
     #[must_use]
     pub fn port_for_probes(&self, name: &str) -> Option<u16> {
         self.tls_ports
@@ -787,24 +790,25 @@ pub struct MemoryBudget {
     pub host: HostName,
     /// The memory of the host.
     pub total_mb: u64,
-    /// The part of it that services may use.
+    /// The part of the host's memory that services may use.
     pub usable_mb: u64,
-    /// The sum of what the instances need.
+    /// The total memory that the host's instances need.
     pub planned_mb: u64,
     /// The memory that each instance needs.
     pub parts: Vec<MemoryDemand>,
 }
 
-/// What an instance needs of its host's memory, in MiB.
+/// The memory that an instance needs on its host, in MiB.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryDemand {
     /// The instance.
     pub instance: InstanceId,
-    /// Its heap.
+    /// The instance's heap size.
     pub heap_mb: u64,
-    /// The heap that it would have if there were room for it, where that is more.
+    /// The heap size that the instance would get on a host with enough memory, if larger than
+    /// `heap_mb`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usual_heap_mb: Option<u64>,
-    /// What it needs besides the heap.
+    /// The memory that the instance needs in addition to its heap.
     pub overhead_mb: u64,
 }

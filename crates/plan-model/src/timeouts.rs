@@ -1,12 +1,12 @@
-//! `--patience N`: hosts that are slow get N times as long for everything that a plan waits for.
+//! `--patience N`: multiplies every timeout of a plan by N, for slow hosts.
 
 use std::sync::Arc;
 
 use crate::plan::{ClusterView, Plan, Step};
 
 impl Plan {
-    /// Multiplies the time limits of all waves, steps and roles. The hooks of probes get more time
-    /// when they run.
+    /// Multiplies the timeouts of all waves, steps and roles. The timeouts of probe hooks are
+    /// extended when the hooks run.
     pub fn multiply_timeouts(&mut self, times: u32) {
         if times <= 1 {
             return;
@@ -43,7 +43,7 @@ mod tests {
     use crate::plan::Wave;
 
     #[test]
-    fn a_view_that_waves_share_is_multiplied_once_for_each() {
+    fn timeouts_of_shared_view_are_multiplied_only_once() {
         let role = json!({ "role": { "service": "log", "role": "broker" }, "status": {},
             "verify": [], "ready": [], "ready_within": 20, "stop_within": 10 });
         let view =

@@ -1,8 +1,8 @@
-//! What follows from the hosts' release of Linux, such as Debian 13 (`trixie`).
+//! Decisions that depend on the hosts' Linux release, such as Debian 13 (`trixie`).
 //!
 //! 1. A new service whose versions name `releases` gets the version that its hosts have.
-//! 2. If they have different ones, it gets the oldest. The preflight checks refuse that if it has
-//!    no other source than the distribution.
+//! 2. If the hosts have different versions, the service gets the oldest. The preflight checks
+//!    refuse that if the distribution is the service's only source.
 //! 3. Each host's record has its release, so that the plan after an upgrade of the host can say
 //!    which packages changed with it. sdtd itself never upgrades a package of the distribution.
 
@@ -22,21 +22,21 @@ use crate::packages::{apt_packages, package_link, packages_needed_on};
 use crate::planning_context::planned_placement;
 use crate::transitions::kept_versions::keep_recorded_versions;
 
-/// Settles the versions that the inventory leaves open: the recorded ones, else those of the hosts'
-/// release. Then it adds the older packages that these versions need.
+/// Resolves the versions that the inventory leaves open: to the recorded versions, else to those of
+/// the hosts' release. Then adds the older packages that these versions need.
 ///
 /// Returns whether the services changed; the facts may then lack some of their files.
 pub fn choose_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) -> bool {
     let before = cluster.services.clone();
     take_versions_of_releases(cluster, catalog, facts);
     keep_recorded_versions(cluster, catalog, facts);
-    // Reading the inventory has reported the limits that can't be met.
+    // Version constraints that can't be met were already reported when the inventory was read.
     assign_stand_ins(&mut cluster.services, catalog);
     cluster.services != before
 }
 
-/// Gives the version of their hosts' release to services for which neither the inventory nor a
-/// record has one.
+/// Assigns the version of their hosts' release to services whose version is neither in the
+/// inventory nor in a record.
 fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) {
     let is_recorded = |name: &ServiceName| {
         let mut records = facts.values().filter_map(|host| host.record.as_ref());
@@ -61,7 +61,8 @@ fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &F
         let oldest = facts
             .iter()
             .filter(|(host, _)| {
-                // Also the hosts of services that get another version of it for now.
+                // Include the hosts of dependent services that currently get another version of
+                // this service.
                 let mut services = placement.instances_on(host).map(|id| &id.service);
                 services.any(|service| cluster.services[service].needs.contains(name))
                     || packages_needed_on(host, cluster, catalog, &placement).contains(name)

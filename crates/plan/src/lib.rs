@@ -3,53 +3,138 @@
 //! It is pure. It does no I/O and reads no clock, so the same [`PlanInput`] gives the same plan.
 //! `sdtd-run` collects the input and executes the plan, and `sdtd-plan-model` has the plan's types.
 //!
-//! [`plan`] places the instances, and cuts the way there into phases and stages. For each stage it
-//! renders what should exist, runs the checks, compares that with the facts, and schedules the
-//! operations that the difference needs. `docs/design/planning.md` has an example.
+//! [`plan`] places the instances, and splits the transition into phases and stages. For each stage
+//! it renders the desired state, runs the checks, compares the desired state with the facts, and
+//! schedules the operations that the difference needs. `docs/design/planning.md` has an example.
 //!
 //! Each part uses only those above it:
 //!
 //! | part | answers |
 //! |---|---|
 //! | `parallel` | how is independent work spread over all processors? |
-//! | [`hosts`] | where are things on a host, and what is it called now? |
-//! | [`desired`] | what should an instance have, and does that differ from what it has? |
-//! | [`placement`] | which instance runs where, with which heap, and in which stage does it join? |
-//! | [`packages`] | from which package does a host run a service? |
-//! | [`input`] | what is a plan made from? |
-//! | [`render`] | what do the templates give for an instance? |
-//! | [`transitions`] | may a version, a setting, security or a host change now, and in which steps? |
-//! | [`records`] | what do hosts remember, and what will they report after some steps? |
-//! | [`planning_context`] | what does all planning start from? |
-//! | [`host_releases`] | which versions follow from the hosts' release of Linux? |
-//! | [`check`] | can the hosts run what is placed on them? |
-//! | [`view`] | how do probes, monitors and people see the cluster and the plan? |
-//! | [`operations`] | what is done on hosts, in which order, and behind which gates? |
+//! | `hosts` | where are things on a host, and what is it called now? |
+//! | `desired` | what should an instance have, and does that differ from what it has? |
+//! | `placement` | which instance runs where, with which heap, and in which stage does it join? |
+//! | `packages` | from which package does a host run a service? |
+//! | `input` | what is a plan made from? |
+//! | `render` | what do the templates give for an instance? |
+//! | `transitions` | may a version, a setting, security or a host change now, and in which steps? |
+//! | `records` | what do hosts remember, and what will they report after some steps? |
+//! | `planning_context` | what does all planning start from? |
+//! | `host_releases` | which versions follow from the hosts' release of Linux? |
+//! | `check` | can the hosts run what is placed on them? |
+//! | `view` | how do probes, monitors and people see the cluster and the plan? |
+//! | `operations` | what is done on hosts, in which order, and behind which gates? |
 //! | `stage_planner` | what does one stage of a deploy do? |
-//! | [`planner`] | what does a whole deploy do? |
+//! | `planner` | what does a whole deploy do? |
 //!
-//! The plans of `start`, `stop`, `restart`, `maintain` and `destroy` begin in [`operations`].
+//! The plans of `start`, `stop`, `restart`, `maintain` and `destroy` begin in `operations`.
 
-pub mod check;
-pub mod desired;
-pub mod host_releases;
-pub mod hosts;
-pub mod input;
-pub mod operations;
-pub mod packages;
+mod check;
+mod desired;
+mod host_releases;
+mod hosts;
+mod input;
+mod operations;
+mod packages;
 mod parallel;
-pub mod placement;
-pub mod planner;
-pub mod planning_context;
-pub mod records;
-pub mod render;
+mod placement;
+mod planner;
+mod planning_context;
+mod records;
+mod render;
 mod stage_planner;
 #[cfg(test)]
 mod tests;
-pub mod transitions;
-pub mod view;
+mod transitions;
+mod view;
 
-pub use input::plan_options::PlanOptions;
+pub use check::certificate_validity::certificate_checks;
+pub use check::exposure::{Audience, Exposure, current_exposures, exposure_help};
+pub use check::free_space::free_bytes;
+pub use check::memory_budget::planned_memory_budgets;
+pub use check::security_notes::pending_security_notes;
+pub use check::{
+    CheckVerdict, ConnectionFailure, HostCheck, JOBS_CHECK, RequiredConnection, SUDO_CHECK,
+    apt_package_check, connection_checks, damaged_block_checks, foreign_thing_problems,
+    group_equal_checks, missing_apt_packages, missing_perl_check, operator_access_check,
+    problems_with_verdict, required_connections, sudo_password_check,
+};
+pub use desired::DesiredFile;
+pub use desired::damage::has_damaged_record;
+pub use host_releases::{choose_versions, release_change_warnings};
+pub use hosts::current_instances::valid_records;
+pub use hosts::firewall::awaits_admission;
+pub use hosts::paths::{HostPaths, is_hook_path};
+pub use hosts::platform::{host_platform, release_with_python};
+pub use hosts::preflight_fixes::PreflightFix;
+pub use hosts::renamed::{apply_new_names, find_renamed_hosts};
+pub use hosts::role_moves::{InterruptedMoves, instances_to_reinitialize, interrupted_moves};
+pub use hosts::sudoers::{SudoUsers, sudoers_rule};
+pub use input::plan_options::{PlanOptions, SecurityAction};
+pub use input::roll_options::{RollOptions, roll_option_refusals};
 pub use input::{PlanError, PlanInput};
-pub use planner::{plan, plan_of_facts};
+pub use operations::destroy::{DataRemoval, plan_destroy};
+pub use operations::dynamic_config_questions::dynamic_config_questions;
+pub use operations::facts_requests::facts_requests;
+pub use operations::host_fixes::{plan_fixes, plan_sudoers_rules};
+pub use operations::jobs::plan_job_action;
+pub use operations::maintenance::{plan_start_host, plan_stop_host, plan_stops};
+pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, plan_stop};
+pub use packages::extra_files::{
+    AddedPackageRequests, added_package_requests, removed_extra_files,
+};
+pub use packages::relay_chains::{RelayChain, plan_relay_chains};
+pub use packages::{
+    AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers, apt_packages,
+    missing_packages, package_request, packages_on_hosts, wheels_hash_of_service,
+};
+pub use placement::Placement;
+pub use planner::{
+    assumed_facts, damaged_file_notes, host_checks, instances_with_lost_data,
+    missing_marker_warnings, plan, plan_of_facts, removal_refusals, rendered_files,
+};
+pub use planning_context::planned_placement;
+pub use records::damaged_files::rebuild_damaged_records;
+pub use records::drift::describe_drift;
+pub use records::host_records::changed_addresses;
+pub use records::ownership::{derive_missing_ledgers, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
+pub use records::removed_services::{removal_facts_requests, removed_service_notes};
+pub use records::unfinished_restores::{
+    UnfinishedRestore, UnfinishedRestores, find_unfinished_restores,
+};
+pub use records::unlisted_topics::{recorded_topic_keys, recorded_topics};
+pub use render::certificates::certificate_paths;
+pub use transitions::addresses::lost_voters_problem;
+pub use transitions::finalization::versions_not_finalized;
+pub use transitions::host_replacement::{
+    add_recorded_replacements, hosts_being_replaced, replacements_to_start, unknown_host_refusal,
+};
+pub use transitions::migrations::{
+    clusters_to_ask_about, postponed_migration_note, recorded_migration_notes, values_to_discover,
+};
+pub use transitions::packages_in_use::{
+    different_package_warnings, hashes_in_use, hosts_lacking, remove_incomplete_sources,
+};
+pub use transitions::relocation::{
+    earlier_names, is_relocated, pending_addresses_note, relocation_refusal, relocation_warning,
+};
+pub use transitions::secret_settings::{SecretSetting, secret_settings, secrets_to_mask};
+pub use transitions::security_steps::{
+    final_security_state, recorded_security, security_change_refusal,
+};
+pub use transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
+pub use transitions::versions::{feature_raise_after_finalization, recorded_finalization_notes};
+pub use view::client_addresses::client_addresses;
+pub use view::cluster_description::{
+    ClusterDescription, HostDescription, RoleMetrics, find_topic_service,
+};
+pub use view::cluster_view::cluster_view;
+pub use view::diagram::{Diagram, DiagramHost, DiagramInstance, DiagramLink, DiagramService};
+pub use view::plan_text::{
+    PlanDetail, changes_text, mask_plan, memory_text, plan_text, warning_text,
+};
+pub use view::program_variables::Variables;
+pub use view::shell_script::{ShellCommand, host_shell_script, service_shell_script};
+pub use view::tunnels::{LocalProgram, Tunnel, local_environment, plan_tunnels};

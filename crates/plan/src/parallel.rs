@@ -4,11 +4,11 @@ use std::num::NonZero;
 use std::thread;
 
 /// The smallest number of items for which several threads are worthwhile.
-const MANY: usize = 32;
+const MIN_PARALLEL_ITEMS: usize = 32;
 
 /// Applies `make` to all items, and returns the results in order.
 pub(super) fn parallel_map<T: Sync, R: Send>(all: &[T], make: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    if all.len() < MANY {
+    if all.len() < MIN_PARALLEL_ITEMS {
         return all.iter().map(make).collect();
     }
 
@@ -16,7 +16,7 @@ pub(super) fn parallel_map<T: Sync, R: Send>(all: &[T], make: impl Fn(&T) -> R +
     let part = all.len().div_ceil(workers);
     let make = &make;
     thread::scope(|scope| {
-        // Collecting starts all threads before the first one is waited for.
+        // Collecting spawns all threads before the first is joined.
         let parts = all.chunks(part);
         let parts: Vec<_> = parts
             .map(|part| scope.spawn(move || part.iter().map(make).collect::<Vec<R>>()))
@@ -34,7 +34,7 @@ mod tests {
     use super::parallel_map;
 
     #[test]
-    fn all_are_made_in_their_order() {
+    fn results_keep_input_order() {
         for count in [0, 1, 31, 32, 33, 1001] {
             let all: Vec<usize> = (0..count).collect();
             let twice = parallel_map(&all, |n| n * 2);

@@ -1,17 +1,17 @@
-//! Creates the plan of a deploy: all that must change so that the hosts are as the inventory says.
+//! Creates the plan of a deploy: all changes that make the hosts match the inventory.
 //!
 //! A plan has these parts, each of which waits for all before it:
 //!
-//! 1. Jobs stop that must not run during the change, and connectors are removed.
-//! 2. Services that have left the inventory stop, and lose their units and files. If the cluster
-//!    was carried to another network, all others stop too.
+//! 1. Jobs that must not run during the change are stopped, and connectors are removed.
+//! 2. Services that have left the inventory are stopped, and their units and files are removed. If
+//!    the cluster has moved to another network, all other services stop too.
 //! 3. The phases: one for each value of a migration or each security step, and usually a single
 //!    one. A phase consists of stages, which `stage_planner.rs` plans.
 //! 4. What is left of removed services is deleted.
 //! 5. Connectors are created and changed, and jobs start.
 //!
-//! Each part is planned from the facts that the parts before it will leave behind. A refusal
-//! anywhere refuses the whole plan, so nothing changes unless the way to the end is known.
+//! Each part is planned from the facts predicted for the end of the parts before it. A refusal
+//! anywhere refuses the whole plan, so nothing changes unless every step to the end is known.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -82,14 +82,15 @@ use crate::view::cluster_view::view_of_placement;
 pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut result = plan_changes(input);
 
-    // The inventory doesn't show that a new service has kept data, and so is bound to them.
+    // The inventory doesn't show that a re-added service has kept data that constrain it, so add
+    // that explanation to its refusals.
     if let Err(PlanError::Refused(problems)) = &mut result {
         for name in removed_services::returning_services(input) {
-            let is_about_it = |problem: &Problem| {
+            let is_about_service = |problem: &Problem| {
                 problem.code != Some(ErrorCode::InvalidArgument)
                     && problem.cause.contains(name.as_str())
             };
-            if problems.iter().any(is_about_it) {
+            if problems.iter().any(is_about_service) {
                 problems.push(removed_services::kept_data_conflict(name));
             }
         }
@@ -166,7 +167,8 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         }
     }
     append_in_sequence(&mut plan, service_removal::rollback_end_wave(input));
-    // In one part of the plan, so that a connector that fails keeps no job from starting.
+    // Append connectors and jobs as one part, so that a failing connector does not keep jobs from
+    // starting.
     let connectors = connector_change_waves(input, &plan.view);
     append_waves(
         &mut plan.waves,
@@ -186,7 +188,7 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     }
 
     // Only the waves tell which roles restart, and so whether the user's widths are safe.
-    refuse_if_any(roll_options::refusals(
+    refuse_if_any(roll_options::roll_option_refusals(
         &plan,
         input.catalog,
         &input.options.roll_options,
@@ -200,14 +202,15 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     Ok(plan)
 }
 
-/// Whether a plan adds a service, or changes security or the firewall. With every plan, the list of
-/// what is open would hide what is new.
+/// Whether a plan adds a service, or changes security or the firewall. Only such plans list the
+/// exposures: on every plan, the list would hide new warnings.
 fn changes_exposure(input: PlanInput<'_>, at_end: &Cluster) -> bool {
     let deployed = deployed_firewall(input.cluster, input.facts);
     at_end.security.previous.is_some()
         || at_end.services.keys().any(|name| {
-            let clients =
-                |firewall: &Option<Firewall>| firewall.as_ref().map(|one| one.clients_of([name]));
+            let clients = |firewall: &Option<Firewall>| {
+                firewall.as_ref().map(|rules| rules.clients_of([name]))
+            };
             !input
                 .records()
                 .any(|record| record.has_deployed(name.as_str()))
@@ -259,18 +262,23 @@ pub fn removal_refusals(input: PlanInput<'_>) -> Vec<Problem> {
         return refused;
     }
 
-    // The inventory's check has seen to the needs of the inventory's own settings.
+    // Validation of the inventory has covered the dependencies of its own settings. Here, those of
+    // the migration phases are checked.
     let phases = migrations::migration_phases(input);
     let mut clusters = phases.iter().flat_map(|phase| {
-        let before = phase.transition.iter().map(|one| &one.cluster_before);
+        let before = phase
+            .transition
+            .iter()
+            .map(|transition| &transition.cluster_before);
         before.chain([phase.cluster.as_ref()])
     });
-    refused
-        .extend(clusters.find_map(|one| removed_services::needed_service_refusal(one, &removed)));
+    refused.extend(
+        clusters.find_map(|cluster| removed_services::needed_service_refusal(cluster, &removed)),
+    );
     refused
 }
 
-/// Appends waves of which each follows all before it.
+/// Appends waves that run strictly in sequence, after all existing waves.
 fn append_in_sequence(plan: &mut Plan, waves: impl IntoIterator<Item = Wave>) {
     for wave in waves {
         append_waves(&mut plan.waves, vec![wave]);
@@ -279,10 +287,10 @@ fn append_in_sequence(plan: &mut Plan, waves: impl IntoIterator<Item = Wave>) {
 
 /// Whether a plan shows the warning of a check.
 ///
-/// The state of a host is shown when the host gets its first files or a new instance. After that it
-/// would come with every command and hide what is new; `sdtd check` still shows it.
+/// A host's warnings are shown when the host gets its first files or a new instance. After that
+/// they would repeat with every command and hide new warnings; `sdtd check` still shows them.
 fn is_worth_a_warning(check: &HostCheck, input: PlanInput<'_>, plan: &Plan) -> bool {
-    // These say what the plan itself exposes, or leaves undone.
+    // These warnings concern what the plan itself exposes, or leaves undone.
     let is_about_the_plan = matches!(
         check.code,
         Some(ErrorCode::SecretExposed | ErrorCode::OutsideAccess | ErrorCode::MarkedBlockDamaged)
@@ -293,8 +301,8 @@ fn is_worth_a_warning(check: &HostCheck, input: PlanInput<'_>, plan: &Plan) -> b
         || plan.new_instances.iter().any(|id| id.host == check.host)
 }
 
-/// Creates the plan from the inventory and the hosts' facts alone, without package files or answers
-/// of drivers.
+/// Creates the plan from the inventory and the hosts' facts alone, without package files or driver
+/// responses.
 ///
 /// # Errors
 /// Those of [`plan`].
@@ -379,9 +387,9 @@ enum PhasePosition {
 }
 
 struct PlannedPhase {
-    /// The preflight checks of its last stage that warn.
+    /// The preflight checks of the phase's last stage that warn.
     warnings: Vec<HostCheck>,
-    /// `None` after [`PhasePosition::Last`].
+    /// The predicted facts after the phase; `None` after [`PhasePosition::Last`].
     facts_after: Option<Facts>,
 }
 
@@ -395,7 +403,7 @@ fn add_phase(
     log_placement(&placement, plan);
     refuse_if_any(placement_refusals(input, &placement))?;
 
-    // The first stage reports these, together with its own refusals.
+    // The first stage reports these refusals, together with its own.
     let mut refused = versions::version_refusals(input, &placement);
     refused.extend(fixed_value_refusals(input, &placement));
     refused.extend(fixed_secret_refusals(input));
@@ -403,7 +411,7 @@ fn add_phase(
         refused.extend(premature_finalization_refusals(input)?);
     }
 
-    // All stages use the heaps of the end, so that no instance restarts for a heap in between.
+    // All stages use the final heap sizes, so that no instance restarts for an intermediate size.
     let heaps = HeapSizes::new(input.into(), &placement);
     let input = PlanInput {
         heaps: Some(&heaps),
@@ -424,7 +432,7 @@ fn add_phase(
             plan_stage(input, sources, stage, refused.clone())
         })?;
 
-        // Each stage counts the unchanged things again; the last stage covers all of them.
+        // Each stage recounts the unchanged resources; the last stage's count covers all of them.
         plan.unchanged = planned.unchanged;
         warnings = planned.warnings;
         plan.warnings
@@ -468,7 +476,8 @@ fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Proble
     refused
 }
 
-/// Placing is logged here and not where it is done, since every view of the cluster repeats it.
+/// Logs the placement. This is not done where the placement is computed, since every view of the
+/// cluster recomputes it.
 fn log_placement(placement: &Placement, plan: &Plan) {
     for (id, number) in &placement.instances {
         let joins = placement.joining.contains(id);
@@ -528,9 +537,9 @@ pub fn rendered_files(
     input: PlanInput<'_>,
 ) -> Result<Vec<(InstanceId, Vec<DesiredFile>)>, PlanError> {
     let all = with_final_phase(input, desired_instances)?;
-    let files = all.into_iter().map(|one| {
-        let files = one.files.into_iter().chain([one.unit]);
-        (one.member.id, files.collect())
+    let files = all.into_iter().map(|instance| {
+        let files = instance.files.into_iter().chain([instance.unit]);
+        (instance.member.id, files.collect())
     });
     Ok(files.collect())
 }
@@ -553,7 +562,8 @@ pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<Instanc
 /// Returns a note for each reachable host on which files of sdtd are damaged.
 #[must_use]
 pub fn damaged_file_notes(input: PlanInput<'_>) -> Vec<Problem> {
-    // Only a deploy sets the time. Without one, each certificate would seem due for renewal.
+    // Only a deploy sets `security.now`. Without a time, each certificate would seem due for
+    // renewal.
     let mut cluster = input.cluster.clone();
     let now = input.facts.values().map(|host| host.time).max();
     cluster.security.now = now.unwrap_or(0).unsigned_abs();
@@ -601,7 +611,7 @@ pub fn missing_marker_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 }
 
 /// Refuses to finalize upgrades while a deploy would still change anything: members that run the
-/// version before would no longer understand the others.
+/// previous version would no longer be compatible with the others.
 ///
 /// # Errors
 /// Those of [`plan`], since it makes the plan without the finalization to find out.

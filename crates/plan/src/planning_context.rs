@@ -4,11 +4,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use sdtd_catalog::{Catalog, RoleSpec, TemplateRenderer};
+use sdtd_catalog::{Catalog, TemplateRenderer};
 use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
-use sdtd_plan_model::RoleRef;
 
 use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
@@ -82,7 +81,8 @@ pub(super) fn with_render_context<T>(
         );
     }
 
-    // Leaving instances are rendered too, to learn what goes with them. That needs their packages.
+    // Leaving instances are rendered too, to find the files that are removed with them. That needs
+    // their packages.
     let all = package_trees(input, &placement.with_leaving());
     work(
         input,
@@ -135,7 +135,8 @@ pub(super) fn package_trees(input: PlanInput<'_>, placement: &Placement) -> Pack
     trees.into_iter().flatten().collect()
 }
 
-/// Returns the packages of one host, also those of added files; none if it is unreachable.
+/// Returns the packages of one host, including those of added files; empty if the host is
+/// unreachable.
 fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) -> PackageTrees {
     let name = &host.name;
     let mut trees = PackageTrees::new();
@@ -143,7 +144,7 @@ fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) 
         return trees;
     };
     let paths = &HostPaths::new(input.cluster, host);
-    let target = packages::PackageHost { name, paths, facts };
+    let target = packages::PackageHost { paths, facts };
 
     for service in packages::packages_needed_on(name, input.cluster, input.catalog, placement) {
         let tree = if input.options.is_rollback {
@@ -182,10 +183,4 @@ fn package_homes(trees: &PackageTrees) -> BTreeMap<(HostName, ServiceName), Stri
         .iter()
         .map(|(key, tree)| (key.clone(), tree.home.clone()))
         .collect()
-}
-
-/// Returns the descriptor of a role; `None` if the catalog has no such role.
-#[must_use]
-pub fn catalog_role_spec<'a>(catalog: &'a Catalog, role: &RoleRef) -> Option<&'a RoleSpec> {
-    catalog.role_spec(&role.service, &role.role)
 }

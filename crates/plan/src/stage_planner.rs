@@ -1,8 +1,8 @@
 //! Plans one stage of a deploy.
 //!
-//! 1. It renders what each instance should have at the end of the stage.
-//! 2. It refuses what would lose data, and runs the preflight checks.
-//! 3. It collects the operations that the difference to the facts needs, and has them scheduled.
+//! 1. Render the desired state of each instance at the end of the stage.
+//! 2. Refuse changes that would lose data, and run the preflight checks.
+//! 3. Collect the operations that the difference from the facts needs, and schedule them.
 
 use std::collections::BTreeMap;
 
@@ -56,8 +56,7 @@ use crate::transitions::relocation::is_relocated;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members.
 ///
-/// Of two members neither can do without the other, and of three the new one does not count until
-/// all know it.
+/// A quorum of two needs both members, and a third member does not count until all members know it.
 pub(super) fn scaling_pause_warning(stage: &ScalingStage, waves: &[Wave]) -> Option<Problem> {
     let restarts = waves
         .iter()
@@ -71,9 +70,10 @@ pub(super) fn scaling_pause_warning(stage: &ScalingStage, waves: &[Wave]) -> Opt
 
     let role = stage.only.as_ref()?;
     let after = stage.members_after()?.len();
-    let before = match stage.placement.leaving.is_empty() {
-        true => after - 1,
-        false => after + 1,
+    let before = if stage.placement.leaving.is_empty() {
+        after - 1
+    } else {
+        after + 1
     };
     if before.min(after) > 2 {
         return None;
@@ -86,7 +86,8 @@ pub(super) fn scaling_pause_warning(stage: &ScalingStage, waves: &[Wave]) -> Opt
     Some(Problem::new(ErrorCode::ServiceInterrupted, cause).with_help(help))
 }
 
-/// Refuses to add or remove members with data while a host is unreachable: all must know of it.
+/// Refuses to add or remove members with data while a host is unreachable: all hosts must learn of
+/// the change.
 pub(super) fn unreachable_host_refusals(
     input: PlanInput<'_>,
     placement: &Placement,
@@ -117,10 +118,10 @@ pub(super) fn unreachable_host_refusals(
 
 pub(super) struct PlannedStage {
     pub(super) waves: Vec<Wave>,
-    /// The number of things that need no change.
+    /// The number of resources that need no change.
     pub(super) unchanged: usize,
     pub(super) warnings: Vec<HostCheck>,
-    /// The instances that exist at its end.
+    /// The instances that exist at the end of the stage.
     pub(super) desired: Vec<DesiredInstance>,
 }
 
@@ -133,7 +134,7 @@ pub(super) struct StageSources<'a> {
     pub(super) trees: &'a PackageTrees,
 }
 
-/// Plans the waves of one stage. It fails with its own refusals and those in `refused` together.
+/// Plans the waves of one stage. Its refusals are reported together with those in `refused`.
 pub(super) fn plan_stage(
     input: PlanInput<'_>,
     sources: StageSources<'_>,
@@ -143,9 +144,10 @@ pub(super) fn plan_stage(
     let StageSources { context, trees } = sources;
     let mut desired = desired_instances(input, context)?;
     let before = context_before_transition(input, context);
-    let leaving = match refused.is_empty() {
-        true => leaving_desired_instances(context, before.as_ref())?,
-        false => Vec::new(),
+    let leaving = if refused.is_empty() {
+        leaving_desired_instances(context, before.as_ref())?
+    } else {
+        Vec::new()
     };
     if input.options.is_rollback {
         previous_state::restore_previous_state(context, &mut desired);
@@ -169,9 +171,9 @@ pub(super) fn plan_stage(
         &input.options.instances_to_reinitialize,
     ));
 
-    for one in &mut desired {
-        drop_used_first_start_files(context, one, &initialized_data);
-        mark_init_steps_to_repeat(one, &initialized_data, input.facts);
+    for instance in &mut desired {
+        drop_used_first_start_files(context, instance, &initialized_data);
+        mark_init_steps_to_repeat(instance, &initialized_data, input.facts);
     }
     refuse_if_any(refused)?;
 
@@ -197,7 +199,7 @@ pub(super) fn plan_stage(
     })
 }
 
-/// Fails if a check fails; else returns those that warn.
+/// Runs the preflight checks. Fails if any check fails; else returns the checks that warn.
 fn run_preflight_checks(
     input: PlanInput<'_>,
     context: &RenderContext<'_>,
@@ -220,7 +222,8 @@ fn run_preflight_checks(
     Ok(checks)
 }
 
-/// Collects and schedules the operations of a stage. Also returns how many things need no change.
+/// Collects and schedules the operations of a stage. Also returns how many resources need no
+/// change.
 fn stage_waves(
     stage: &StageContext<'_>,
     mut initialized_data: InitializedData,
@@ -246,7 +249,7 @@ fn stage_waves(
             let started = stage
                 .desired
                 .iter()
-                .filter(|one| role_that_creates_data(context, one) == *role.role);
+                .filter(|instance| role_that_creates_data(context, instance) == *role.role);
             initialized_data = initialized_data.after_start(started);
         }
         push_data_folder_records(&role, &initialized_data, &mut lists, &mut found);
@@ -274,7 +277,7 @@ fn stage_waves(
         push_final_records(stage, update, &mut lists, &mut found);
     }
 
-    // What follows changes operations that were found above, so it must come last.
+    // The following calls modify the operations collected above, so they must come last.
     for client in clients_of_resources(input) {
         found.move_behind_resources(client);
     }
@@ -289,8 +292,8 @@ fn stage_waves(
     Ok((waves, found.unchanged))
 }
 
-/// Returns the services that start after topics and users exist: apps, those that declare some of
-/// their own, and all that need one of these.
+/// Returns the services that start after topics and users exist: apps, services that declare their
+/// own topics or login, and all services that depend on one of these.
 fn clients_of_resources(input: PlanInput<'_>) -> Vec<&ServiceName> {
     let mut clients = Vec::new();
     for (name, service) in &input.cluster.services {
@@ -324,9 +327,10 @@ fn records_at_end(stage: &StageContext<'_>) -> Result<RecordTexts, PlanError> {
     let input = stage.input;
     let instances: Vec<&DesiredInstance> = stage.desired.iter().collect();
     // Leaving hosts are cleaned in the last stage.
-    let hosts = match stage.stage.is_final() {
-        true => input.cluster.listed_hosts().collect(),
-        false => hosts_not_cleaned(input),
+    let hosts = if stage.stage.is_final() {
+        input.cluster.listed_hosts().collect()
+    } else {
+        hosts_not_cleaned(input)
     };
 
     let contents = RecordContents {
@@ -338,7 +342,8 @@ fn records_at_end(stage: &StageContext<'_>) -> Result<RecordTexts, PlanError> {
     Ok(record_texts(&records))
 }
 
-/// A leaving host that was cleaned has no record any more. Nobody needs to know how it was reached.
+/// Returns the hosts whose addresses the records keep: all but the leaving hosts that were cleaned,
+/// and so have no record any more.
 fn hosts_not_cleaned<'a>(input: PlanInput<'a>) -> Vec<(&'a HostName, &'a Host)> {
     let mut hosts = Vec::new();
     for (name, host) in &input.cluster.hosts {
@@ -353,7 +358,7 @@ fn hosts_not_cleaned<'a>(input: PlanInput<'a>) -> Vec<(&'a HostName, &'a Host)> 
     hosts
 }
 
-/// Adds the operation that saves or removes the states for a rollback; returns those that it saves.
+/// Adds the operation that saves or removes the hosts' rollback states; returns the saved states.
 fn push_rollback_state(
     stage: &StageContext<'_>,
     found: &mut FoundOperations,
@@ -378,9 +383,10 @@ fn push_rollback_state(
 
 /// Returns the operation in which drivers change topics, users and cluster-wide settings.
 fn resource_change_operation(input: PlanInput<'_>) -> Operation {
-    let title = match input.cluster.security.logins.is_empty() {
-        true => "topics",
-        false => "topics and users",
+    let title = if input.cluster.security.logins.is_empty() {
+        "topics"
+    } else {
+        "topics and users"
     };
     let wave = Wave {
         title: title.to_owned(),
@@ -466,14 +472,14 @@ fn leaving_host_cleanup(input: PlanInput<'_>) -> Vec<Batch> {
             continue;
         };
 
-        // A replaced host that has come back still has what apps kept only there.
+        // A replaced host that has come back may still hold the only copy of an app's data.
         let source = FootprintSource {
             cluster: input.cluster,
             catalog: input.catalog,
             host,
         };
         let services = input.cluster.services.keys();
-        for service in services.filter(|one| !input.options.data_to_delete.contains(*one)) {
+        for service in services.filter(|service| !input.options.data_to_delete.contains(*service)) {
             for path in source.local_data_folders(service) {
                 let facts = input.facts.get(name);
                 if facts.is_some_and(|facts| facts.owns_path(&path)) {
@@ -492,12 +498,12 @@ fn drop_used_first_start_files(
     desired: &mut DesiredInstance,
     initialized_data: &InitializedData,
 ) {
-    // A reinitialized instance gets none: it must get the state from its peers.
+    // A reinitialized instance gets no first-start files: it must get the state from its peers.
     let role_has_data = initialized_data.has_role(&desired.member.id)
         && !joins_single_member(context, desired, initialized_data);
 
-    // After an interrupted first deploy an instance can run although no list has its data yet. It
-    // may have changed these files since.
+    // After an interrupted first deploy, an instance can be running although no list names its data
+    // yet. It may have changed its first-start files since.
     let facts = context.facts.get(&desired.member.id.host);
     let unit = facts.and_then(|facts| facts.units.get(&desired.member.unit));
     let runs = unit.is_some_and(|unit| unit.active && !unit.is_crash_looping());

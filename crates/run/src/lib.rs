@@ -14,15 +14,16 @@
 //!   the planner (`sdtd_plan`) can be pure.
 //! - [`apply`] is the protocol of a change: confirm, lock, check again, execute, roll back, verify,
 //!   plan again. Every command that applies a plan goes through it, and so do the scenarios.
-//! - [`exec`] runs the waves of a plan, and [`jobs`] its changes of jobs. Neither makes choices.
-//! - [`verify`] asks the probes of instances, quorums and services.
+//! - [`exec`] runs the waves of a plan, and `jobs` its changes of jobs. Neither makes choices.
+//! - [`verify`] runs the probes of instances, quorums and services.
 //!
 //! Nothing here prints. Progress goes out as events, and questions go to an [`apply::Operator`].
 
 pub mod apply;
+mod error;
 pub mod exec;
 pub mod fleet;
-pub mod jobs;
+mod jobs;
 pub mod observe;
 mod observed;
 pub mod prepare;
@@ -30,5 +31,6 @@ mod session;
 pub mod tunnels;
 pub mod verify;
 
+pub use error::{OperatorError, RunError};
 pub use observed::Observed;
 pub use session::{RunConfig, Session};

@@ -6,7 +6,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
-use sdtd_plan::placement::Placement;
+use sdtd_plan::Placement;
 
 use crate::fleet::HostErrors;
 
@@ -16,16 +16,16 @@ pub struct Observed {
     /// The inventory's cluster, completed from the records: the versions that it leaves open, hosts
     /// that have left it, replacements, and the state of security.
     pub cluster: Cluster,
-    /// The facts of the hosts that answered.
+    /// The facts of the hosts that responded.
     pub facts: Facts,
-    /// The hosts of the inventory that did not answer, in the order of their names.
+    /// The hosts of the inventory that did not respond, sorted by name.
     pub missing: HostErrors,
-    /// The hosts that did not answer, and that only the records still list.
+    /// The hosts that did not respond, and that only the records still list.
     pub lost: HostErrors,
 }
 
 impl Observed {
-    /// Whether a host has left the inventory and does not answer.
+    /// Whether a host has left the inventory and does not respond.
     #[must_use]
     pub fn is_lost(&self, host: &HostName) -> bool {
         self.lost.iter().any(|(lost, _)| lost == host)

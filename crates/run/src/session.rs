@@ -9,18 +9,17 @@ use tokio::sync::{Mutex, Semaphore};
 
 use sdtd_catalog::Catalog;
 use sdtd_driver::DriverRegistry;
-use sdtd_host::lock::{self, ClusterLock, LockWait};
+use sdtd_host::lock;
+use sdtd_host::lock::{ClusterLock, LockWait};
 use sdtd_inventory::Cluster;
 use sdtd_model::StopSignal;
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event_sink::EventSink;
 use sdtd_packages::PackageCache;
-use sdtd_plan::placement::Placement;
-use sdtd_plan::view::cluster_view::cluster_view;
-use sdtd_plan::{PlanInput, planning_context};
+use sdtd_plan::{Placement, PlanInput, cluster_view, planned_placement};
 use sdtd_plan_model::{ClusterView, Plan};
 use sdtd_security::ClusterSecrets;
 
+use crate::error::RunError;
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use crate::fleet::{Fleet, host_state_paths};
 use crate::observed::Observed;
@@ -39,7 +38,7 @@ pub struct RunConfig {
     pub package_cache: Arc<PackageCache>,
     /// The cluster's folder on this machine.
     pub state_folder: PathBuf,
-    /// How many hosts are asked or changed at once.
+    /// How many hosts are queried or changed concurrently.
     pub forks: usize,
     /// The factor by which time limits for hosts and services are multiplied.
     pub patience: u32,
@@ -50,9 +49,9 @@ pub struct RunConfig {
     pub straggler_wait: Option<Duration>,
     /// When hosts pass packages on to each other.
     pub relay_policy: RelayPolicy,
-    /// A text that no other cluster has. Generated values are derived from it at the first deploy.
+    /// A seed that is unique to this cluster. The first deploy derives generated values from it.
     pub seed: String,
-    /// Gets secrets as soon as they are known, so that no output shows them.
+    /// Receives secrets as soon as they are known, so that all output masks them.
     pub hide_secrets: fn(Vec<String>),
 }
 
@@ -60,15 +59,15 @@ pub struct RunConfig {
 /// [`Observed`].
 #[derive(Clone)]
 pub struct Session {
-    /// The options and tools.
+    /// The run's options and tools.
     pub config: Arc<RunConfig>,
-    /// The connections.
+    /// The connections to the hosts.
     pub fleet: Fleet,
     /// The cluster as the inventory describes it. [`Observed::cluster`] adds what the records say.
     pub inventory: Cluster,
     /// The operator's secrets.
     pub secrets: ClusterSecrets,
-    /// Where events go.
+    /// The sink for progress events.
     pub events: EventSink,
     /// Asks the run to end early.
     pub stop: StopSignal,
@@ -84,7 +83,7 @@ impl Session {
         }
     }
 
-    /// Returns the planner's input, without packages and without the answers of running services.
+    /// Returns the planner's input, without packages and without responses of running services.
     #[must_use]
     pub fn plan_input<'a>(&'a self, observed: &'a Observed) -> PlanInput<'a> {
         PlanInput {
@@ -97,7 +96,7 @@ impl Session {
     #[must_use]
     pub fn planned_placement(&self, observed: &Observed) -> Placement {
         let catalog = &self.config.catalog;
-        planning_context::planned_placement(&observed.cluster, catalog, &observed.facts)
+        planned_placement(&observed.cluster, catalog, &observed.facts)
     }
 
     /// Returns the cluster's roles and instances, with their ports and addresses.
@@ -121,25 +120,25 @@ impl Session {
     /// Runs `work` while this run holds the lock on the hosts of `cluster`.
     ///
     /// # Errors
-    /// When another run holds the lock for longer than this one waits, or most hosts can't be
-    /// asked.
+    /// When another run holds the lock for longer than `lock_wait`, or no majority of the hosts is
+    /// reachable.
     pub async fn with_lock<T>(
         &self,
         cluster: &Cluster,
         work: impl AsyncFnOnce(&ClusterLock) -> T,
-    ) -> Result<T, CommandFailure> {
+    ) -> Result<T, RunError> {
         let hosts = self.fleet.hosts();
         let paths = host_state_paths(cluster);
-        lock::with_lock(&hosts, &paths, &self.config.run_id, self.lock_wait(), work).await
+        Ok(lock::with_lock(&hosts, &paths, &self.config.run_id, self.lock_wait(), work).await?)
     }
 
     /// Waits until no run holds the cluster's lock. Unlike taking it, this needs no root.
     ///
     /// # Errors
-    /// When another run holds it for longer than this one waits.
-    pub async fn wait_until_unlocked(&self, cluster: &Cluster) -> Result<(), CommandFailure> {
+    /// When another run holds the lock for longer than `lock_wait`.
+    pub async fn wait_until_unlocked(&self, cluster: &Cluster) -> Result<(), RunError> {
         let paths = host_state_paths(cluster);
-        lock::wait_until_unlocked(&self.fleet.hosts(), &paths, self.lock_wait()).await
+        Ok(lock::wait_until_unlocked(&self.fleet.hosts(), &paths, self.lock_wait()).await?)
     }
 
     fn lock_wait(&self) -> LockWait<'_> {

@@ -13,9 +13,9 @@ use sdtd_model::security::{AuthorityCertificate, CertificateSpec};
 use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 
-/// The life of an authority in seconds: 20 years. sdtd has no daemon, so it must outlast a cluster
-/// that nobody touches.
-const AUTHORITY_LIFE: u64 = 7305 * DAY;
+/// The lifetime of a CA certificate in seconds: 20 years. sdtd has no daemon that could renew it,
+/// so it must outlast a cluster that nobody touches.
+const AUTHORITY_LIFETIME: u64 = 7305 * DAY;
 /// For how many seconds certificates are valid before they were issued, for clocks that lag.
 const BACKDATING: u64 = DAY;
 
@@ -44,7 +44,7 @@ impl CertificateAuthority {
 
         let mut params = authority_params(&id);
         let now = unix_time_seconds();
-        let expires_at = now + AUTHORITY_LIFE;
+        let expires_at = now + AUTHORITY_LIFETIME;
         set_validity(&mut params, now, expires_at);
 
         let pem = params.self_signed(&key)?.pem();
@@ -69,7 +69,8 @@ impl CertificateAuthority {
         );
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
 
-        let mut params = CertificateParams::new(Vec::from_iter(spec.names.iter().cloned()))?;
+        let names: Vec<String> = spec.names.iter().cloned().collect();
+        let mut params = CertificateParams::new(names)?;
         params.distinguished_name = common_name(&spec.subject);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![

@@ -1,5 +1,5 @@
-//! How sdtd proves who it is: with a certificate that each run issues for itself and keeps in
-//! memory.
+//! How sdtd authenticates to services: by mutual TLS, with a client certificate that each run
+//! issues for itself and keeps in memory.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -25,8 +25,8 @@ use sdtd_model::unix_time_seconds;
 use crate::authority::IssuedCertificate;
 use crate::secrets::ClusterSecrets;
 
-/// The life of sdtd's own certificate in seconds; commands such as `top` may run for weeks.
-pub(crate) const IDENTITY_LIFE: u64 = 90 * DAY;
+/// The lifetime of sdtd's own certificate in seconds; commands such as `top` may run for weeks.
+pub(crate) const IDENTITY_LIFETIME: u64 = 90 * DAY;
 
 /// Why certificates or keys can't be parsed.
 type TlsSetupError = Box<dyn std::error::Error + Send + Sync>;
@@ -136,7 +136,7 @@ fn explain_handshake_error(error: io::Error) -> io::Error {
 /// The secrets of a cluster, and the identity with which sdtd connects to its TLS ports.
 #[derive(Default)]
 pub struct Credentials {
-    /// The secrets.
+    /// The cluster's secrets.
     pub secrets: ClusterSecrets,
     /// `None` if the cluster has no TLS.
     identity: Option<Result<ClientIdentity, Problem>>,
@@ -153,7 +153,7 @@ impl Credentials {
                 names: BTreeSet::new(),
                 issuer: state.issuer_id().to_owned(),
                 issued_at: unix_time_seconds(),
-                life: IDENTITY_LIFE,
+                life: IDENTITY_LIFETIME,
             };
             Ok(ClientIdentity {
                 issued: secrets.issue_certificate(&spec)?,

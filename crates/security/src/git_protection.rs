@@ -30,10 +30,10 @@ pub(crate) fn exclude_file(folder: &Path, name: &str) -> io::Result<()> {
     writeln!(file, "\n{name}")
 }
 
-/// Returns `None` if git fails, which is also how it answers no.
+/// Returns git's output; `None` on a nonzero exit code, which git also uses for a negative result.
 fn run_git(folder: &Path, args: &[&str]) -> Option<String> {
     let output = Command::new("git")
-        // A repository that came with the inventory could name a program there.
+        // An untrusted repository could run a program of its choice through `core.fsmonitor`.
         .args(["-c", "core.fsmonitor="])
         .args(args)
         .current_dir(folder)

@@ -20,9 +20,9 @@ use sdtd_model::security::SecretsSource;
 use crate::git_protection::{exclude_file, is_tracked};
 use crate::secrets::ClusterSecrets;
 
-const HEAD: &str = "# The secrets of a cluster. Back this file up, and keep it out of git. \
+const FILE_HEADER: &str = "# The secrets of a cluster. Back this file up, and keep it out of git. \
                     sdtd rewrites it, without your comments.\n";
-const SHORTEST_PASSWORD: usize = 8;
+const MIN_PASSWORD_LENGTH: usize = 8;
 
 /// Keeps this process and its children from writing core files, which would contain secrets.
 pub fn forbid_core_files() {
@@ -36,7 +36,7 @@ pub fn forbid_core_files() {
     );
 }
 
-/// The place of a cluster's secrets, with what was last read or saved there.
+/// The source of a cluster's secrets, with the content that was last read or saved there.
 #[derive(Clone)]
 pub struct SecretStore {
     source: SecretsSource,
@@ -155,7 +155,7 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
 /// Clients don't agree on how SCRAM encodes other characters (SASLprep, RFC 4013), and kcat drops
 /// backslashes.
 fn is_usable_password(password: &str) -> bool {
-    password.len() >= SHORTEST_PASSWORD
+    password.len() >= MIN_PASSWORD_LENGTH
         && password
             .bytes()
             .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
@@ -185,16 +185,16 @@ fn check_file_is_private(source: &SecretsSource, path: &Path) -> Result<(), Prob
 }
 
 fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result<()> {
-    let text = HEAD.to_owned() + &serde_yaml::to_string(secrets).map_err(io::Error::other)?;
+    let text =
+        FILE_HEADER.to_owned() + &serde_yaml::to_string(secrets).map_err(io::Error::other)?;
     match source {
         SecretsSource::File(path) => {
-            // A link stays a link.
+            // Write to a symlink's target, so that the rename does not replace the symlink.
             let path = path.canonicalize().unwrap_or_else(|_| path.clone());
             let (folder, name) = split_path(&path);
             exclude_file(folder, name)?;
 
-            // A crash leaves the old file or the new one, never a part. Only its owner can read a
-            // temporary file.
+            // Replace the file atomically. The temporary file is created with mode 0600.
             let mut file = tempfile::NamedTempFile::new_in(folder)?;
             file.write_all(text.as_bytes())?;
             file.as_file().sync_all()?;

@@ -14,7 +14,7 @@ use sdtd_model::dialer::BoxedStream;
 use sdtd_model::security::{CertificateSpec, SecurityState, TUNNEL_NAME};
 use sdtd_model::unix_time_seconds;
 
-use crate::credentials::IDENTITY_LIFE;
+use crate::credentials::IDENTITY_LIFETIME;
 use crate::secrets::ClusterSecrets;
 
 /// A certificate of the cluster for the loopback address. Its key exists only in memory.
@@ -32,7 +32,7 @@ impl TunnelIdentity {
             names: BTreeSet::from([TUNNEL_NAME.to_owned(), "127.0.0.1".to_owned()]),
             issuer: state.issuer_id().to_owned(),
             issued_at: unix_time_seconds(),
-            life: IDENTITY_LIFE,
+            life: IDENTITY_LIFETIME,
         };
         let issued = secrets.issue_certificate(&spec);
         let issued = issued.map_err(|problem| io::Error::other(problem.cause))?;
@@ -47,7 +47,7 @@ impl TunnelIdentity {
         Ok(Self(TlsAcceptor::from(Arc::new(config))))
     }
 
-    /// Answers a client's TLS handshake, and returns the plaintext stream.
+    /// Accepts a client's TLS handshake, and returns the plaintext stream.
     ///
     /// # Errors
     /// When the handshake fails.

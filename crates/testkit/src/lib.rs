@@ -1,15 +1,15 @@
 //! Test support that several crates share. It is only ever a dev-dependency, so none of it is in
 //! the binary.
 //!
-//! - [`ShellTest`] runs a script in every shell that a host may have, with stand-ins for programs.
+//! - [`ShellTest`] runs a script in every shell that a host may have, with stubs for programs.
 //! - [`fake_host`] has hosts in memory, on which scenarios run plans and inject faults.
 //! - [`CollectedEvents`] keeps the events of a run.
 //! - [`require_programs`] names the package of a program that is missing.
 //! - [`property_config`] and [`random_seed`] make random tests repeatable.
 //!
-//! This crate uses `host` and the crates below it. Their own unit tests can use [`ShellTest`], but
-//! nothing here that has one of their types: such tests are built with a second copy of their
-//! crate, whose types are different ones. Tests of `host` on fake hosts are in `tests/hosts/`.
+//! This crate depends on `host` and the crates below it. Their unit tests can use [`ShellTest`],
+//! but no item that exposes one of their types: Cargo builds a second copy of the crate under test,
+//! whose types are distinct. Tests of `host` on fake hosts are in `tests/hosts/`.
 
 mod collected_events;
 pub mod fake_host;

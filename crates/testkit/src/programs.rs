@@ -20,7 +20,7 @@ fn is_installed(program: &str) -> bool {
     folders.any(|folder| folder.join(program).is_file())
 }
 
-/// Returns a message that names the missing ones of these programs, and the command that installs
+/// Returns a message that lists which of `programs` are missing, and the command that installs
 /// them; `None` if all are installed.
 #[must_use]
 pub fn installation_advice(programs: &[&str]) -> Option<String> {

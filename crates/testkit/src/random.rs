@@ -2,7 +2,7 @@
 
 use proptest::test_runner::{Config, RngSeed};
 
-/// The seed unless `SDTD_SEED` gives another.
+/// The seed that is used unless `SDTD_SEED` is set.
 const DEFAULT_SEED: u64 = 1;
 
 /// Returns the seed of all random tests: that of `SDTD_SEED`, or else a fixed number.

@@ -1,7 +1,8 @@
 //! Runs shell scripts in every shell that a host may have.
 //!
-//! A script runs in a folder of its own. Programs that a test writes there come before those of this machine, so a
-//! test can replace `systemctl` or `apt-get`, and [`ShellTest::hide_tools`] removes programs that a host may lack.
+//! Each script runs in its own directory. Programs that a test writes there shadow those of this
+//! machine, so a test can stub `systemctl` or `apt-get`, and [`ShellTest::hide_tools`] removes
+//! programs that a host may lack.
 
 #![allow(
     clippy::unwrap_used,
@@ -45,23 +46,23 @@ pub fn shell_command(shell: &[&str]) -> Command {
 pub struct ShellTest {
     folder: tempfile::TempDir,
     shell: Vec<&'static str>,
-    /// Links to the programs of this machine that the script may use, if not to all.
+    /// A directory of symlinks to the programs that scripts may use; `None` allows all programs.
     tools: Option<tempfile::TempDir>,
 }
 
 /// How a script ended, and what it printed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScriptOutput {
-    /// The exit code; none if a signal ended it.
+    /// The exit code; `None` if a signal killed the script.
     pub code: Option<i32>,
-    /// Its standard output.
+    /// The script's standard output.
     pub stdout: String,
-    /// Its standard error.
+    /// The script's standard error.
     pub stderr: String,
 }
 
 impl ScriptOutput {
-    /// Waits until a started script ends, and returns its exit code and output; panics if waiting fails.
+    /// Waits for a started script, and returns its exit code and output. Panics if waiting fails.
     #[must_use]
     pub fn of(child: Child) -> Self {
         let output = child.wait_with_output().unwrap();
@@ -129,7 +130,8 @@ impl ShellTest {
         path
     }
 
-    /// Writes an executable `sh` script and returns its path. At the top level it shadows a program of its name.
+    /// Writes an executable `sh` script and returns its path. At the top level, the script shadows
+    /// a program of the same name.
     pub fn write_program(&self, name: &str, text: &str) -> PathBuf {
         let path = self.write(name, &format!("#!/bin/sh\n{text}\n"));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -163,7 +165,8 @@ impl ShellTest {
         found
     }
 
-    /// Removes these programs from the `PATH` of scripts. Programs hidden by an earlier call become visible again.
+    /// Removes these programs from the `PATH` of scripts. Programs hidden by an earlier call become
+    /// visible again.
     pub fn hide_tools(&mut self, names: &[&str]) {
         let tools = tempfile::tempdir().unwrap();
         let path = std::env::var_os("PATH").unwrap();
@@ -171,14 +174,15 @@ impl ShellTest {
         for entry in entries.flatten().flatten() {
             let name = entry.file_name();
             if !names.iter().any(|hidden| name == *hidden) {
-                // The first of a name counts, as on the path.
+                // Ignore a duplicate name: as in `PATH`, the first match wins.
                 let _ = symlink(entry.path(), tools.path().join(name));
             }
         }
         self.tools = Some(tools);
     }
 
-    /// Returns the `PATH` of scripts: the test's folder first, then this machine's programs that are not hidden.
+    /// Returns the `PATH` of scripts: the test's folder, then this machine's programs that are not
+    /// hidden.
     fn search_path(&self) -> OsString {
         let mut path = self.folder.path().as_os_str().to_owned();
         path.push(":");
@@ -203,23 +207,23 @@ impl ShellTest {
         command
     }
 
-    /// Starts a script in the test's folder and shell, with its output piped, and does not wait for it.
+    /// Starts a script in the test's folder and shell, with its output piped, without waiting.
     #[must_use]
     pub fn start(&self, script: &str) -> Child {
         self.command(script).spawn().unwrap()
     }
 
-    /// Runs a script in the test's folder and shell, waits for it, and returns its exit code and output.
+    /// Runs a script in the test's folder and shell, and returns its exit code and output.
     #[must_use]
     pub fn run(&self, script: &str) -> ScriptOutput {
         ScriptOutput::of(self.start(script))
     }
 
-    /// Runs a script with `input` on its standard input, waits for it, and returns its exit code and output.
+    /// Runs a script with `input` on its standard input, and returns its exit code and output.
     #[must_use]
     pub fn run_with_input(&self, script: &str, input: &str) -> ScriptOutput {
         let mut child = self.command(script).stdin(Stdio::piped()).spawn().unwrap();
-        // It may end before it has read all.
+        // Ignore a broken pipe: the script may exit before it has read all input.
         let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
         ScriptOutput::of(child)
     }

@@ -1,21 +1,37 @@
 //! The work behind `sdtd produce`, `consume`, `groups reset` and `bench`. It reaches a service
 //! through the driver's `MessageClient`, and knows no protocol.
 //!
-//! - `produce`: [`message_input`] turns lines ([`message_text`]) or invented messages ([`samples`])
-//!   into messages, and a [`message_feeder`] paces them.
-//! - `consume`: a [`message_filter`] selects messages, and [`message_text`] writes them as lines.
-//! - `groups reset`: [`offset_reset`] plans the new offsets.
-//! - The dashboard: a [`value_chart`] has the recent values of a field.
-//! - `bench`: [`mod@bench`] generates load, measures it, and names what limits the cluster.
+//! - `produce`: `message_input` turns lines (`message_text`) or synthetic messages
+//!   (`samples`) into messages, and a `message_feeder` paces them.
+//! - `consume`: a `message_filter` selects messages, and `message_text` writes them as lines.
+//! - `groups reset`: `offset_reset` plans the new offsets.
+//! - The dashboard: a `value_chart` has the recent values of a field.
+//! - `bench`: [`mod@bench`] generates load, measures it, and identifies the bottleneck.
 //!
 //! See `docs/design/live-cluster.md`.
 
-pub mod bench;
-pub mod message_feeder;
-pub mod message_filter;
-pub mod message_input;
-pub mod message_text;
-pub mod offset_reset;
-pub mod quantities;
-pub mod samples;
-pub mod value_chart;
+mod bench;
+mod message_feeder;
+mod message_filter;
+mod message_input;
+mod message_text;
+mod offset_reset;
+mod quantities;
+mod samples;
+mod value_chart;
+
+pub use bench::{
+    BenchEvent, BenchResult, BenchRun, Bottleneck, LatencyPercentiles, LoadForecast, LoadPlacement,
+    PayloadKind, SecondMeasurement, StepMeasurement, Workload, run_load_worker,
+};
+pub use message_feeder::MessageFeeder;
+pub use message_filter::{FilterVerdict, MessageFilter};
+pub use message_input::{LineSource, MessageInput, PartitionChoice};
+pub use message_text::{MessageFormat, write_escaped};
+pub use offset_reset::{OffsetChange, ResetTarget, plan_offset_reset};
+pub use quantities::{
+    format_local_time, format_percent, format_size, format_throughput, now_ms, parse_bytes,
+    parse_duration, parse_position,
+};
+pub use samples::SampleKind;
+pub use value_chart::{ChartFields, MAX_LINES, ValueChart};

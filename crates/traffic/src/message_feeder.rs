@@ -1,4 +1,4 @@
-//! Hands messages from a thread to a producer, at a given rate or as fast as the producer takes
+//! Passes messages from a thread to a producer, at a given rate or as fast as the producer accepts
 //! them.
 
 use std::time::{Duration, Instant};
@@ -24,7 +24,8 @@ pub struct MessageFeeder {
 }
 
 impl MessageFeeder {
-    /// Creates a feeder whose schedule starts now. Without a rate, every message is due at once.
+    /// Creates a feeder whose schedule starts now. Without a rate, every message is due
+    /// immediately.
     #[must_use]
     pub fn new(sender: mpsc::Sender<Vec<QueuedMessage>>, messages_per_s: Option<f64>) -> Self {
         Self {
@@ -88,7 +89,7 @@ impl MessageFeeder {
         }
     }
 
-    /// Whether the producer still takes messages.
+    /// Whether the producer still accepts messages.
     #[must_use]
     pub fn is_open(&self) -> bool {
         !self.sender.is_closed()

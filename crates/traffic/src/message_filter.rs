@@ -9,7 +9,7 @@ use sdtd_driver::messaging::MessageContent;
 /// The condition that a field of a JSON value equals a text, written `user.name=ada`.
 #[derive(Debug, Clone)]
 pub struct FieldCondition {
-    /// The field's names, with dots between them.
+    /// The path to the field, with dots between nested names.
     path: String,
     text: String,
     /// The text as a JSON number, boolean or the like, if it is one.
@@ -45,8 +45,8 @@ impl FieldCondition {
     }
 }
 
-/// Returns the first field at `path` below `value` that `accepts` takes. A dot in the path may
-/// separate two names or be part of one, as in `container.id`.
+/// Returns the first field at `path` below `value` for which `accepts` is true. A dot in the path
+/// may separate two names or be part of a name, as in `container.id`.
 pub(crate) fn find_field<'a>(
     value: &'a Value,
     path: &str,
@@ -62,14 +62,15 @@ pub(crate) fn find_field<'a>(
     })
 }
 
-/// What a filter makes of a message.
+/// The result of testing a message against a filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FilterVerdict {
-    /// It meets all conditions.
+    /// The message meets all conditions.
     Match,
-    /// It fails one.
+    /// The message fails a condition.
     Mismatch,
-    /// It meets the others, but those on fields can't be tested, since its value is not JSON.
+    /// The message meets the other conditions, but the field conditions can't be tested, since its
+    /// value is not JSON.
     NotJson,
 }
 
@@ -88,7 +89,7 @@ pub struct MessageFilter {
 }
 
 impl MessageFilter {
-    /// Tests a message.
+    /// Tests a message against all conditions.
     #[must_use]
     pub fn judge_message(&self, message: &MessageContent) -> FilterVerdict {
         let value = message.value.as_deref().unwrap_or_default();
@@ -110,9 +111,10 @@ impl MessageFilter {
             return FilterVerdict::NotJson;
         };
 
-        match self.fields.iter().all(|field| field.holds_for(&document)) {
-            true => FilterVerdict::Match,
-            false => FilterVerdict::Mismatch,
+        if self.fields.iter().all(|field| field.holds_for(&document)) {
+            FilterVerdict::Match
+        } else {
+            FilterVerdict::Mismatch
         }
     }
 }
@@ -163,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn dotted_names_and_escaped_texts_are_found_and_other_formats_are_told() {
+    fn dotted_names_and_escaped_text_match_and_non_json_is_reported() {
         let filter = MessageFilter {
             contains: Some("Jörg".to_owned()),
             fields: vec!["k8s.container.id=abc".parse().unwrap()],

@@ -12,24 +12,24 @@ use crate::message_text::{MessageFormat, ParsedMessage};
 use crate::samples::SampleKind;
 
 /// The longest line of input in bytes.
-const LINE_LIMIT: u64 = 100 << 20;
+const MAX_LINE_BYTES: u64 = 100 << 20;
 
-/// An open file or the standard input, with its name for messages.
+/// An open file or the standard input, with its name for error messages.
 pub struct LineSource {
-    /// Its name.
+    /// The name of the source in error messages.
     pub name: String,
-    /// Its content.
+    /// The reader for the source's lines.
     pub reader: Box<dyn Read + Send>,
 }
 
 /// How the partition of a new message is chosen.
 #[derive(Debug, Clone, Copy)]
 pub enum PartitionChoice {
-    /// By the hash of its key; without a key, by the producer.
+    /// By the hash of the message's key; without a key, the producer chooses.
     ByKey,
-    /// Always this one.
+    /// Always this partition.
     Fixed(i32),
-    /// The one that its line names, if any.
+    /// The partition that the message's line names, if any.
     FromLine {
         /// The number of the topic's partitions.
         partition_count: usize,
@@ -42,7 +42,7 @@ pub struct MessageInput {
     pub feeder: MessageFeeder,
     /// The format of lines.
     pub format: MessageFormat,
-    /// What stands between key and value in a line of text or hex.
+    /// The separator between key and value in a line of text or hex.
     pub key_separator: Option<String>,
     /// How partitions are chosen.
     pub partition: PartitionChoice,
@@ -51,7 +51,7 @@ pub struct MessageInput {
 }
 
 impl MessageInput {
-    /// Sends invented messages at the set rate, until the number is reached or the producer ends.
+    /// Sends synthetic messages at the set rate, until the count is reached or the producer ends.
     pub fn feed_samples(mut self, kind: SampleKind) {
         let mut random = fastrand::Rng::new();
         while self.wants_more() {
@@ -83,7 +83,7 @@ impl MessageInput {
         let mut line = Vec::new();
         let mut number = 0_u64;
         while self.wants_more() {
-            // The next read may wait for somebody who types.
+            // Flush first: the next read may block on interactive input.
             if !reader.buffer().contains(&b'\n') {
                 self.feeder.flush();
             }
@@ -92,11 +92,11 @@ impl MessageInput {
             number += 1;
             let sent = match reader
                 .by_ref()
-                .take(LINE_LIMIT)
+                .take(MAX_LINE_BYTES)
                 .read_until(b'\n', &mut line)
             {
                 Ok(0) => break,
-                Ok(length) if length as u64 == LINE_LIMIT => {
+                Ok(length) if length as u64 == MAX_LINE_BYTES => {
                     Err("it is longer than 100 MiB".to_owned())
                 }
                 Ok(_) => self.queue_line_when_due(&line),
@@ -113,7 +113,8 @@ impl MessageInput {
         Ok(())
     }
 
-    /// The error says why the line is malformed. An empty line of JSON is skipped.
+    /// Parses a line and queues its message when it is due. The error says why the line is
+    /// malformed. An empty line of JSON is skipped.
     fn queue_line_when_due(&mut self, line: &[u8]) -> Result<(), String> {
         let line = line
             .strip_suffix(b"\r\n")
@@ -152,7 +153,7 @@ impl MessageInput {
         });
     }
 
-    /// Whether the number of messages is not reached yet, and the producer still takes them.
+    /// Whether the message count is not reached yet, and the producer still accepts messages.
     fn wants_more(&self) -> bool {
         self.remaining > 0 && self.feeder.is_open()
     }

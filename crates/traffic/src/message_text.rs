@@ -1,8 +1,7 @@
 //! Messages as lines of text, JSON or hex.
 //!
-//! Anybody can write to a topic, so no format lets a control character through. Values are never
-//! parsed and written again, so numbers keep all their digits. JSON and hex give the exact bytes
-//! back.
+//! Messages are untrusted, so every format escapes control characters. Values are never parsed and
+//! re-serialized, so numbers keep all their digits. JSON and hex round-trip the exact bytes.
 
 use std::fmt::Write;
 
@@ -45,7 +44,7 @@ struct JsonMessage {
 pub struct ParsedMessage {
     /// The partition, if the line names one.
     pub partition: Option<i32>,
-    /// The content; its time is now unless the line has one.
+    /// The message's content. Its timestamp is the current time unless the line has one.
     pub content: MessageContent,
 }
 
@@ -113,9 +112,10 @@ impl MessageFormat {
 pub fn write_escaped(bytes: &[u8], line: &mut String) {
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
-            match can_disturb_terminal(character) {
-                true => line.extend(character.escape_default()),
-                false => line.push(character),
+            if can_disturb_terminal(character) {
+                line.extend(character.escape_default());
+            } else {
+                line.push(character);
             }
         }
         line.extend(chunk.invalid().escape_ascii().map(char::from));
@@ -147,9 +147,10 @@ fn write_json(message: &StoredMessage, line: &mut String) {
     };
 
     for character in serde_json::to_string(&document).unwrap_or_default().chars() {
-        match can_disturb_terminal(character) {
-            true => _ = write!(line, "\\u{:04x}", u32::from(character)),
-            false => line.push(character),
+        if can_disturb_terminal(character) {
+            let _ = write!(line, "\\u{:04x}", u32::from(character));
+        } else {
+            line.push(character);
         }
     }
 }
@@ -164,13 +165,14 @@ fn parse_json(line: &[u8]) -> Result<ParsedMessage, String> {
         cause
     })?;
 
+    let decode = |bytes: JsonBytes| bytes.decode().map_err(|error| error.to_string());
     let headers = document
         .headers
         .into_iter()
-        .map(|(name, value)| Ok((name.decode()?, value.map(JsonBytes::decode).transpose()?)));
+        .map(|(name, value)| Ok((decode(name)?, value.map(decode).transpose()?)));
     let content = MessageContent {
-        key: document.key.map(JsonBytes::decode).transpose()?,
-        value: document.value.map(JsonBytes::decode).transpose()?,
+        key: document.key.map(decode).transpose()?,
+        value: document.value.map(decode).transpose()?,
         headers: headers.collect::<Result<_, String>>()?,
         timestamp_ms: document
             .timestamp
@@ -188,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostile_values_are_harmless_and_json_gives_them_back() {
+    fn control_characters_are_escaped_and_json_round_trips() {
         for (value, text) in [
             (
                 Some(&br#"{"id":18446744073709551615}"#[..]),

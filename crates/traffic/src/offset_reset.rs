@@ -57,8 +57,8 @@ impl OffsetChange {
 /// or to copy is left out.
 ///
 /// # Errors
-/// `PartitionUnavailable`, or the client's problem, if the leader of a partition does not answer: a
-/// reset is made completely or not at all.
+/// `PartitionUnavailable`, or the client's problem, if the leader of a partition does not respond:
+/// a reset covers all partitions or none.
 pub async fn plan_offset_reset(
     client: &dyn MessageClient,
     group: &GroupSnapshot,
@@ -87,7 +87,7 @@ pub async fn plan_offset_reset(
         ResetTarget::Position(position) => find_all_offsets(client, &by_leader, position).await?,
     };
 
-    // These come last, so that no wanted offset is newer than the end.
+    // Fetch the log bounds last, so that no wanted offset is beyond the end that was fetched.
     let starts = find_all_offsets(client, &by_leader, LogPosition::Start).await?;
     let ends = find_all_offsets(client, &by_leader, LogPosition::End).await?;
     let changes = partitions.keys().filter_map(|id| {
@@ -101,8 +101,8 @@ pub async fn plan_offset_reset(
     Ok(changes.collect())
 }
 
-/// Asks each leader for the offsets of a position in its partitions; fails unless all partitions
-/// get one.
+/// Fetches the offsets of a position from each partition's leader; fails unless every partition
+/// gets an offset.
 async fn find_all_offsets(
     client: &dyn MessageClient,
     by_leader: &BTreeMap<i32, Vec<TopicPartition>>,

@@ -1,5 +1,5 @@
-//! Positions, durations and sizes as users write and read them. Errors are sentences for the
-//! command line.
+//! Parses and formats positions, durations and sizes for the command line. Errors are messages for
+//! the user.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ fn parse_time(text: &str) -> Option<Timestamp> {
 /// Parses a duration from 1 second to 30 days, such as `30s` or `5m`; a bare number means seconds.
 ///
 /// # Errors
-/// When the text is none, or out of that range.
+/// When the text is not a duration, or is out of that range.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     units::parse_duration(text)
         .ok()
@@ -61,7 +61,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 /// `100MB/s`.
 ///
 /// # Errors
-/// When the text is none.
+/// When the text is not a positive number of bytes.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
     units::parse_rate(text, SizeBase::Decimal)
         .ok()

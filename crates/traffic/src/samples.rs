@@ -1,4 +1,4 @@
-//! Invented JSON messages of the kinds that course projects process.
+//! Synthetic JSON messages of the kinds that course projects process.
 
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,7 @@ pub enum SampleKind {
 }
 
 impl SampleKind {
-    /// Invents a message of this kind with a key, a JSON value and the present time.
+    /// Generates a message of this kind with a key, a JSON value and the current time.
     pub fn generate(self, random: &mut Rng) -> MessageContent {
         let timestamp_ms = now_ms();
         let (document, key_field) = match self {
@@ -85,7 +85,7 @@ fn pick_skewed<'a>(random: &mut Rng, choices: &[&'a str]) -> &'a str {
     choices[first.min(second)]
 }
 
-/// Invents a tweet, whose ID is too large for a floating-point number, as real ones are.
+/// Generates a tweet. Like a real ID, its ID is too large to be exact as a floating-point number.
 fn generate_tweet(random: &mut Rng, timestamp_ms: i64) -> Value {
     let user = random.u32(1..5000);
     let hashtag = pick_skewed(random, HASHTAGS);
@@ -109,8 +109,8 @@ fn generate_click(random: &mut Rng, timestamp_ms: i64) -> Value {
     })
 }
 
-/// Invents the state of a bike station. A station keeps its address and size, and fills and empties
-/// slowly.
+/// Generates the state of a bike station. A station keeps its address and size, and fills and
+/// empties slowly.
 fn generate_bike_station(random: &mut Rng, timestamp_ms: i64) -> Value {
     let number = random.u32(1..=200);
     let stands = 15 + number % 25;
@@ -124,7 +124,7 @@ fn generate_bike_station(random: &mut Rng, timestamp_ms: i64) -> Value {
     })
 }
 
-/// Invents a weather reading, whose temperature follows the time of day.
+/// Generates a weather reading, whose temperature follows the time of day.
 fn generate_weather(random: &mut Rng, timestamp_ms: i64) -> Value {
     let city = random.usize(..CITIES.len());
     let daytime = -(timestamp_ms as f64 / 86_400_000.0 * std::f64::consts::TAU).cos();

@@ -15,46 +15,46 @@ use sdtd_model::ChartSpec;
 
 use crate::message_filter::{FieldCondition, find_field};
 
-/// The most lines of a chart. More colors can't be told apart.
-pub const MOST_LINES: usize = 10;
-/// The most points of a line.
-const MOST_POINTS: u64 = 900;
-/// The most characters of a line's name.
-const LONGEST_NAME: usize = 100;
-/// The most fields of each kind that are offered for a chart.
-const MOST_FIELDS: usize = 100;
+/// The maximum number of lines in a chart. More colors can't be told apart.
+pub const MAX_LINES: usize = 10;
+/// The maximum number of points in a line.
+const MAX_POINTS: u64 = 900;
+/// The maximum length of a line's name, in characters.
+const MAX_NAME_LENGTH: usize = 100;
+/// The maximum number of fields of each kind that are offered for a chart.
+const MAX_FIELDS: usize = 100;
 
 /// How many messages a chart has read, and how many of them it leaves out for each reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct ChartCounts {
-    /// All that were read.
+    /// All messages that were read.
     pub read: u64,
-    /// Those that fail a condition.
+    /// Messages that fail a condition.
     pub filtered: u64,
-    /// Those whose value is not JSON.
+    /// Messages whose value is not JSON.
     pub not_json: u64,
-    /// Those without the field.
+    /// Messages without the charted field.
     pub without_field: u64,
-    /// Those without the field that names their line.
+    /// Messages without the field that names their line.
     pub without_name: u64,
-    /// Those in which the field is not a number.
+    /// Messages in which the charted field is not a number.
     pub not_number: u64,
-    /// Those that would need a further line.
+    /// Messages that would need a new line when the chart is full.
     pub without_line: u64,
-    /// Those whose time is before the window.
+    /// Messages whose timestamp is before the window.
     pub too_old: u64,
-    /// Those that share an interval with a later one of their line.
+    /// Messages that share an interval with a later message of their line.
     pub replaced: u64,
-    /// Those that were not even read, since they came too fast.
+    /// Messages that were not read, since they arrived too fast.
     pub unread: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Point {
     value: f64,
-    /// Of its message.
+    /// The timestamp of the point's message.
     time_ms: i64,
-    /// [`ChartCounts::read`] when it was set.
+    /// The value of [`ChartCounts::read`] when the point was set.
     version: u64,
 }
 
@@ -65,7 +65,7 @@ pub struct ValueChart {
     conditions: Vec<FieldCondition>,
     /// The points of each line, by the start of their interval in seconds since 1970.
     lines: BTreeMap<String, BTreeMap<i64, Point>>,
-    /// What it has read and left out so far.
+    /// How many messages the chart has read and left out so far.
     pub counts: ChartCounts,
 }
 
@@ -73,7 +73,7 @@ impl ValueChart {
     /// Creates a chart without points.
     ///
     /// # Errors
-    /// What to write instead of a malformed condition.
+    /// A usage hint, if a condition is malformed.
     pub fn new(spec: ChartSpec) -> Result<Self, &'static str> {
         let conditions = spec.conditions.iter().map(|text| text.parse());
         Ok(Self {
@@ -84,10 +84,10 @@ impl ValueChart {
         })
     }
 
-    /// Returns the seconds that a point stands for.
+    /// Returns the length in seconds of the interval that one point represents.
     #[must_use]
     pub fn interval_s(&self) -> i64 {
-        self.spec.window_s.div_ceil(MOST_POINTS).cast_signed()
+        self.spec.window_s.div_ceil(MAX_POINTS).cast_signed()
     }
 
     /// Returns the start of the window that ends at `now_ms`, in milliseconds since 1970.
@@ -96,14 +96,15 @@ impl ValueChart {
         now_ms - self.spec.window_s.cast_signed() * 1000
     }
 
-    /// Adds the value of a message at its time, or counts why it has none.
+    /// Adds a message's value at its timestamp, or counts the reason why it is left out.
     pub fn add_message(&mut self, message: &MessageContent, now_ms: i64) {
         self.counts.read += 1;
         let Some((name, value)) = self.read_value(message) else {
             return;
         };
 
-        // A board without a battery may be ahead, and a message need not have a time.
+        // The clock of a board without a battery may be ahead, and a message need not have a
+        // timestamp.
         let time_ms = match message.timestamp_ms {
             ..0 => now_ms,
             time_ms => time_ms.min(now_ms),
@@ -112,7 +113,7 @@ impl ValueChart {
             self.counts.too_old += 1;
             return;
         }
-        if self.lines.len() == MOST_LINES && !self.lines.contains_key(&name) {
+        if self.lines.len() == MAX_LINES && !self.lines.contains_key(&name) {
             self.counts.without_line += 1;
             return;
         }
@@ -133,7 +134,8 @@ impl ValueChart {
         }
     }
 
-    /// Returns the name of a message's line and its value; `None` for one that it has counted.
+    /// Returns the name of a message's line and its value; `None`, after counting the reason, if
+    /// the message is left out.
     fn read_value(&mut self, message: &MessageContent) -> Option<(String, f64)> {
         let counts = &mut self.counts;
         let bytes = message.value.as_deref().unwrap_or_default();
@@ -141,7 +143,11 @@ impl ValueChart {
             counts.not_json += 1;
             return None;
         };
-        if !self.conditions.iter().all(|one| one.holds_for(&document)) {
+        if !self
+            .conditions
+            .iter()
+            .all(|condition| condition.holds_for(&document))
+        {
             counts.filtered += 1;
             return None;
         }
@@ -164,7 +170,7 @@ impl ValueChart {
                 return None;
             }
         };
-        Some((name.chars().take(LONGEST_NAME).collect(), value))
+        Some((name.chars().take(MAX_NAME_LENGTH).collect(), value))
     }
 
     /// Forgets the points before the window, and the lines that have no others.
@@ -176,8 +182,8 @@ impl ValueChart {
         });
     }
 
-    /// Returns all lines by name, each with its points that were set since `counts.read` had this
-    /// value. A point is a time in seconds since 1970, and a value.
+    /// Returns all lines by name, each with its points that were set since `counts.read` was
+    /// `read`. A point is a time in Unix seconds, and a value.
     #[must_use]
     pub fn points_since(&self, read: u64) -> BTreeMap<&str, Vec<(i64, f64)>> {
         let mut lines = BTreeMap::new();
@@ -190,7 +196,8 @@ impl ValueChart {
     }
 }
 
-/// Many APIs send prices as texts, so that no digit is lost.
+/// Reads a finite number from a JSON number or string. Many APIs send prices as strings, so that no
+/// digit is lost.
 fn to_number(field: &Value) -> Option<f64> {
     let number = match field {
         Value::String(text) => text.trim().parse().ok()?,
@@ -199,12 +206,12 @@ fn to_number(field: &Value) -> Option<f64> {
     number.is_finite().then_some(number)
 }
 
-/// The fields that some messages have, by their paths.
+/// The paths of the fields that occur in a sample of messages.
 #[derive(Debug, Default, Serialize)]
 pub struct ChartFields {
-    /// Those that are a number in any of them.
+    /// The fields that are a number in any of the messages.
     pub numbers: BTreeSet<String>,
-    /// Those that are a text, a whole number or a boolean, and so can name a line.
+    /// The fields that are a string, an integer or a boolean, and so can name a line.
     pub names: BTreeSet<String>,
 }
 
@@ -219,17 +226,20 @@ impl ChartFields {
 
     fn add_value(&mut self, path: &str, value: &Value) {
         let children = match value {
-            Value::Object(fields) => Vec::from_iter(fields.iter().map(|(k, v)| (k.clone(), v))),
+            Value::Object(fields) => fields
+                .iter()
+                .map(|(name, field)| (name.clone(), field))
+                .collect::<Vec<_>>(),
             Value::Array(items) => {
                 let first = items.iter().take(3).enumerate();
                 first.map(|(i, item)| (i.to_string(), item)).collect()
             }
-            _ if path.is_empty() || path.len() > LONGEST_NAME || value.is_null() => return,
+            _ if path.is_empty() || path.len() > MAX_NAME_LENGTH || value.is_null() => return,
             _ => {
-                if to_number(value).is_some() && self.numbers.len() < MOST_FIELDS {
+                if to_number(value).is_some() && self.numbers.len() < MAX_FIELDS {
                     self.numbers.insert(path.to_owned());
                 }
-                if !value.is_f64() && self.names.len() < MOST_FIELDS {
+                if !value.is_f64() && self.names.len() < MAX_FIELDS {
                     self.names.insert(path.to_owned());
                 }
                 return;
@@ -316,7 +326,7 @@ mod tests {
         }
 
         let lines = chart.points_since(0);
-        assert_eq!(lines.len(), MOST_LINES);
+        assert_eq!(lines.len(), MAX_LINES);
         assert!((900..=903).contains(&lines["0"].len()));
         assert!(!lines.contains_key("1"), "an old line keeps its place");
         assert!(chart.counts.without_line > 29_000);
@@ -326,7 +336,7 @@ mod tests {
     fn nested_fields_are_offered() {
         let mut fields = ChartFields::default();
         fields.add_message(&message(r#"{"a":{"b":1.5},"c":"x","d":["7"],"e":null}"#, 0));
-        assert_eq!(Vec::from_iter(&fields.numbers), ["a.b", "d.0"]);
-        assert_eq!(Vec::from_iter(&fields.names), ["c", "d.0"]);
+        assert_eq!(fields.numbers.iter().collect::<Vec<_>>(), ["a.b", "d.0"]);
+        assert_eq!(fields.names.iter().collect::<Vec<_>>(), ["c", "d.0"]);
     }
 }

@@ -1,4 +1,4 @@
-//! A broker's responses.
+//! Fuzzes the decoding of a broker's responses.
 
 #![no_main]
 

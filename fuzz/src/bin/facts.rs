@@ -1,4 +1,4 @@
-//! What a host prints for its facts.
+//! Fuzzes the parsing of the output of the script that gathers a host's facts.
 
 #![no_main]
 

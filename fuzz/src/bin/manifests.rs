@@ -1,4 +1,4 @@
-//! The manifest of a backup.
+//! Fuzzes the parsing of a backup's manifest.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! The messages that any producer may have written.
+//! Fuzzes the decoding of record batches, which any producer may have written.
 
 #![no_main]
 

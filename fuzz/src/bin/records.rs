@@ -1,4 +1,4 @@
-//! A host's record and ledger.
+//! Fuzzes the parsing of a host's record and ledger.
 
 #![no_main]
 

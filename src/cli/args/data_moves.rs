@@ -7,7 +7,7 @@ use sdtd_run::prepare::DataMoveOptions;
 
 /// The default limit of bytes per second that a member sends and receives while data move.
 /// It leaves bandwidth for clients on the network link of a small host.
-const THROTTLE: &str = "10M";
+const DEFAULT_THROTTLE: &str = "10M";
 
 /// The option `--replicas`, the least number of replicas of topics.
 #[derive(Debug, Args)]
@@ -22,7 +22,7 @@ pub struct ReplicasArg {
 pub struct ThrottleArg {
     /// Limit how many bytes per second a member sends and receives while data move, such as `20M`; `none` for no
     /// limit.
-    #[arg(long, value_name = "BYTES", default_value = THROTTLE, value_parser = parse_rate)]
+    #[arg(long, value_name = "BYTES", default_value = DEFAULT_THROTTLE, value_parser = parse_rate)]
     throttle: ByteRate,
 }
 
@@ -49,7 +49,7 @@ fn parse_rate(text: &str) -> Result<ByteRate, String> {
     }
 }
 
-/// Combines the two options into those of a request.
+/// Builds a request's data move options from `--throttle` and `--replicas`.
 pub fn data_move_options(moving: &ThrottleArg, replicas: &ReplicasArg) -> DataMoveOptions {
     DataMoveOptions {
         throttle: moving.bytes_per_second(),
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_a_number_with_a_unit_or_none() {
+    fn rate_parses_as_size_or_none() {
         let parsed = |text| parse_rate(text).map(|rate| rate.0);
         assert_eq!(parsed("20M"), Ok(Some(20 << 20)));
         assert_eq!(parsed("512"), Ok(Some(512)));

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 
-use sdtd_plan::view::plan_text::PlanDetail;
+use sdtd_plan::PlanDetail;
 use sdtd_run::exec::RelayPolicy;
-use sdtd_traffic::message_text::MessageFormat;
+use sdtd_traffic::MessageFormat;
 
 use crate::report::Verbosity;
 
@@ -81,14 +81,14 @@ pub struct GlobalArgs {
     #[arg(long, global = true, hide_short_help = true)]
     pub ask_sudo_password: bool,
     #[arg(skip)]
-    pub sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring,
+    pub sudo_keyring: sdtd_run::fleet::SudoKeyring,
     /// Whether the command answers without the hosts that are much slower than the others.
     #[arg(skip)]
     pub skips_stragglers: bool,
 }
 
-/// How long a command that only reads waits for a host once half of all have answered. It covers
-/// one lost packet of a new connection, which Linux sends again after a second (RFC 6298).
+/// How long a read-only command waits for the remaining hosts once half have responded. It covers
+/// one lost packet of a new connection, which Linux retransmits after a second (RFC 6298).
 const STRAGGLER_WAIT: Duration = Duration::from_secs(2);
 
 impl GlobalArgs {
@@ -109,8 +109,8 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns a copy that waits only briefly for hosts that may be off, for commands that a person
-    /// waits for and that change no host.
+    /// Returns a copy that waits only briefly for hosts that may be off, for interactive commands
+    /// that change no host.
     pub fn without_stragglers(&self) -> Self {
         Self {
             skips_stragglers: true,
@@ -118,13 +118,13 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns how long a host that may be off is waited for; `None` waits as long as ssh does.
+    /// Returns the timeout for hosts that may be off; with `None`, ssh's own timeout applies.
     pub fn straggler_wait(&self) -> Option<Duration> {
         self.skips_stragglers
             .then(|| STRAGGLER_WAIT * self.patience)
     }
 
-    /// Returns when hosts pass packages on to each other.
+    /// Returns the policy for relaying packages from host to host.
     pub fn relay_policy(&self) -> RelayPolicy {
         match (self.fan_out, self.no_fan_out) {
             (_, true) => RelayPolicy::Never,

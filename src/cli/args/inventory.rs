@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
@@ -85,7 +85,7 @@ impl From<InventoryOption> for InventoryArg {
 }
 
 impl InventoryOption {
-    /// Returns the inventory of `-i`, or else takes it out of `names` if exactly one of them is an
+    /// Returns the inventory of `-i`, or else removes it from `names` if exactly one name is an
     /// existing YAML file.
     pub fn take_from(&self, names: &mut Vec<String>) -> InventoryArg {
         let mut positional = None;
@@ -99,8 +99,8 @@ impl InventoryOption {
         InventoryArg { positional, option }
     }
 
-    /// Returns the inventory of `-i`, or else takes it out of `arguments` if there are more than
-    /// `subjects` of them. It is the last existing file there, or else the last argument.
+    /// Returns the inventory of `-i`, or else removes it from `arguments` if there are more than
+    /// `subjects` arguments. The inventory is the last existing file, or else the last argument.
     pub fn take_beyond(&self, subjects: usize, arguments: &mut Vec<String>) -> InventoryArg {
         let mut positional = None;
         if self.file.is_none() && arguments.len() > subjects {
@@ -123,8 +123,8 @@ fn exists_and_is_not_folder(path: &Path) -> bool {
 /// Whether an argument is the path of an existing YAML file, and so neither a host nor a topic.
 pub fn looks_like_inventory(arg: &str) -> bool {
     let path = Path::new(arg);
-    let ending = path.extension().and_then(|ending| ending.to_str());
-    matches!(ending, Some("yaml" | "yml")) && exists_and_is_not_folder(path)
+    let extension = path.extension().and_then(|extension| extension.to_str());
+    matches!(extension, Some("yaml" | "yml")) && exists_and_is_not_folder(path)
 }
 
 #[cfg(test)]
@@ -135,7 +135,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Commands that work on no inventory.
-    const WITHOUT: [&str; 9] = [
+    const COMMANDS_WITHOUT_INVENTORY: [&str; 9] = [
         "lock-requirements",
         "serve-dashboard",
         "bench-worker",
@@ -147,13 +147,13 @@ mod tests {
         "manual",
     ];
 
-    fn leaves(command: &clap::Command, path: &str) -> Vec<(String, bool)> {
+    fn leaf_commands(command: &clap::Command, path: &str) -> Vec<(String, bool)> {
         let mut all = Vec::new();
         let inner = command.get_subcommands();
         for inner in inner.filter(|inner| inner.get_name() != "help") {
             let path = format!("{path} {}", inner.get_name());
             if inner.has_subcommands() && inner.get_name() != "history" {
-                all.extend(leaves(inner, &path));
+                all.extend(leaf_commands(inner, &path));
             } else {
                 let takes = inner
                     .get_arguments()
@@ -165,12 +165,12 @@ mod tests {
     }
 
     #[test]
-    fn every_command_that_works_on_an_inventory_takes_it_the_same_way() {
+    fn every_inventory_command_accepts_the_inventory_option() {
         let mut command = Cli::command();
         command.build();
-        for (path, takes) in leaves(&command, "") {
+        for (path, takes) in leaf_commands(&command, "") {
             let name = path.rsplit(' ').next().unwrap_or_default();
-            let without = WITHOUT.contains(&name)
+            let without = COMMANDS_WITHOUT_INVENTORY.contains(&name)
                 || [" drill list", " service new", " service check"].contains(&path.as_str());
             assert_eq!(takes, !without, "sdtd{path}");
         }
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inventory_and_a_topic_may_be_swapped() {
+    fn inventory_and_topic_are_accepted_in_either_order() {
         let (_folder, file) = folder();
         for (first, second) in [(&*file, "clicks"), ("clicks", &*file)] {
             let (mut topic, mut inventory) = (first.to_owned(), named(Some(second)));
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inventory_alone_is_no_topic() {
+    fn inventory_without_topic_is_rejected() {
         let (_folder, file) = folder();
         let failure = named(None).separate_from_subject("topic", &mut file.clone());
         let failure = failure.unwrap_err().to_string();
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inventory_is_taken_from_among_names_but_not_behind_an_option() {
+    fn inventory_is_extracted_from_names_unless_given_as_option() {
         let (_folder, file) = folder();
         let names = || vec!["a".to_owned(), file.clone(), "b".to_owned()];
         let mut left = names();
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_arguments_the_only_file_is_the_inventory() {
+    fn existing_file_is_the_inventory_at_any_position() {
         let (_folder, file) = folder();
         for at in 0..3 {
             let mut words = vec!["db".to_owned(), "3.9".to_owned()];

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use sdtd_plan::input::roll_options::RollOptions;
+use sdtd_plan::RollOptions;
 use sdtd_run::prepare::{Request, RequestedAction};
 
 /// The option `--accept-unavailable`.
@@ -55,7 +55,7 @@ pub struct RollArgs {
     max_unavailable: Vec<RollingWidth>,
 }
 
-/// How many members may be down at once: of the named role, or of every role if there is no name.
+/// How many members may be down concurrently: for the named role, or else for every role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct RollingWidth(Option<String>, u16);
 
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_width_is_of_all_roles_or_of_one_and_never_nothing() {
+    fn max_unavailable_parses_optional_role_and_rejects_zero() {
         assert_eq!(parse_width("2"), Ok(RollingWidth(None, 2)));
         assert_eq!(
             parse_width("db.node=3"),

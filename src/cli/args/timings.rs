@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Context;
 use clap::Args;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 use sdtd_model::event::SCHEMA;
 
 use crate::cli::error::CommandResult;
@@ -48,7 +48,7 @@ fn append_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure>
 
     let mut out = standard_output();
     if global.json {
-        // A line, as the events before it.
+        // One JSON line, like the run's events before it.
         let event = serde_json::json!({ "v": SCHEMA, "event": "timings", "timings": rows });
         return out.write_json_line(&event).map_err(output_error);
     }

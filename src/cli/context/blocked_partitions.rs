@@ -1,4 +1,4 @@
-//! Says which partitions take no writes, and why, with the names of hosts.
+//! Explains which partitions reject writes and why, naming hosts instead of broker IDs.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use sdtd_model::text_for_people::join_first;
 use super::service_handle::ServiceHandle;
 
 /// How many partitions of a topic are named in one note.
-const NAMED: usize = 10;
+const MAX_NAMED_PARTITIONS: usize = 10;
 
 /// The host of each broker, by the broker's ID.
 pub struct BrokerHosts(BTreeMap<i32, HostName>);
@@ -34,7 +34,7 @@ impl BrokerHosts {
         host.map_or_else(|| format!("broker {broker}"), ToString::to_string)
     }
 
-    /// Says why a partition takes no writes; `None` if it takes them.
+    /// Describes why a partition rejects writes; `None` if it is writable.
     pub fn describe_obstacle(
         &self,
         topic: &TopicInfo,
@@ -45,7 +45,7 @@ impl BrokerHosts {
                 format!("{in_sync} in sync, {needed} needed")
             }
             WriteObstacle::NoLeader => {
-                let hosts = self.names_of(last_holders(partition));
+                let hosts = self.names_of(last_in_sync_replicas(partition));
                 match partition.replicas.len() {
                     1 => format!("no leader, and no replica but on {hosts}"),
                     _ => format!("no leader, and the last messages are only on {hosts}"),
@@ -54,7 +54,7 @@ impl BrokerHosts {
         })
     }
 
-    /// Returns a note for each reason why partitions of a topic take no writes.
+    /// Returns a note for each reason why partitions of a topic reject writes.
     pub fn blocked_partition_notes(&self, topic: &TopicInfo) -> Vec<Problem> {
         let mut by_reason: BTreeMap<String, Vec<&PartitionInfo>> = BTreeMap::new();
         for partition in &topic.partitions {
@@ -65,7 +65,11 @@ impl BrokerHosts {
 
         let mut notes = Vec::new();
         for (reason, partitions) in by_reason {
-            let indexes = join_first(partitions.iter().map(|p| p.index.to_string()), NAMED, ", ");
+            let indexes = join_first(
+                partitions.iter().map(|p| p.index.to_string()),
+                MAX_NAMED_PARTITIONS,
+                ", ",
+            );
             let name = &topic.name;
             let cause = match partitions.len() {
                 1 => format!("partition {indexes} of {name} takes no writes: {reason}"),
@@ -86,7 +90,7 @@ impl BrokerHosts {
             );
         }
 
-        let hosts = self.names_of(last_holders(partition));
+        let hosts = self.names_of(last_in_sync_replicas(partition));
         let way_out = match partition.replicas.len() {
             1 => format!("`sdtd replace {hosts}` shows how to go on"),
             _ => format!("`sdtd topics elect {name} --unclean` goes on without these messages"),
@@ -100,20 +104,21 @@ impl BrokerHosts {
     }
 }
 
-/// The last replica stays in the list of those in sync, unless the cluster has eligible leader
-/// replicas (KIP-966).
-fn last_holders(partition: &PartitionInfo) -> &[i32] {
-    match partition.in_sync.is_empty() {
-        true => &partition.replicas,
-        false => &partition.in_sync,
+/// Returns the ISR of a leaderless partition, or all replicas if the ISR is empty. The last replica
+/// stays in the ISR unless the cluster uses eligible leader replicas (KIP-966).
+fn last_in_sync_replicas(partition: &PartitionInfo) -> &[i32] {
+    if partition.in_sync.is_empty() {
+        &partition.replicas
+    } else {
+        &partition.in_sync
     }
 }
 
-/// Counts the partitions of a topic that take no writes.
+/// Counts the partitions of a topic that reject writes.
 pub fn count_blocked_partitions(topic: &TopicInfo) -> usize {
     let partitions = topic.partitions.iter();
     partitions
-        .filter_map(|one| topic.write_obstacle(one))
+        .filter_map(|partition| topic.write_obstacle(partition))
         .count()
 }
 
@@ -130,12 +135,14 @@ mod tests {
             config: BTreeMap::new(),
             min_in_sync: Some(min_in_sync),
             max_batch_bytes: None,
-            partitions: Vec::from_iter(partitions.map(|(index, one)| PartitionInfo {
-                index,
-                leader: one.0,
-                replicas: one.1.to_vec(),
-                in_sync: one.2.to_vec(),
-            })),
+            partitions: partitions
+                .map(|(index, (leader, replicas, in_sync))| PartitionInfo {
+                    index,
+                    leader: *leader,
+                    replicas: replicas.to_vec(),
+                    in_sync: in_sync.to_vec(),
+                })
+                .collect(),
         };
         let hosts = BrokerHosts([(3, "pi3".parse().unwrap())].into());
         let notes = hosts.blocked_partition_notes(&topic);
@@ -143,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_with_too_few_replicas_in_sync_share_a_note() {
+    fn partitions_under_min_isr_share_a_note() {
         let notes = notes_of(
             2,
             &[
@@ -159,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_replica_takes_writes_until_its_host_is_off() {
+    fn single_replica_partition_is_blocked_only_without_leader() {
         let notes = notes_of(2, &[(Some(1), &[1], &[1]), (None, &[3], &[])]);
         assert_eq!(
             notes,

@@ -1,12 +1,12 @@
-//! Lets the engine apply a change for a command, and puts the outcome into words.
+//! Applies a command's change through the engine, and turns the outcome into a run summary.
 
 use std::collections::BTreeMap;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{HostSummary, Problem, RunSummary};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::view::plan_text::{PlanDetail, plan_text};
+use sdtd_plan::{PlanDetail, plan_text};
 use sdtd_run::apply::{
     AutomaticRollback, CompleteRun, FollowUp, IncompleteRun, RollbackResult, RunOutcome,
     Verification, apply,
@@ -30,7 +30,7 @@ pub const UNCHANGED: &str = "nothing was changed";
 pub struct RequestedChange {
     /// The action to plan, with its options.
     pub request: Request,
-    /// What is written once the user agrees; `None` leaves the file as it is.
+    /// The inventory edit to write after confirmation; `None` leaves the file unchanged.
     pub edit: Option<InventoryEdit>,
 }
 
@@ -154,14 +154,17 @@ fn describe_rollback(rollback: AutomaticRollback) -> String {
 async fn report_complete_run(
     run: CommandRun,
     follow_up: FollowUp,
-    complete: CompleteRun,
+    mut complete: CompleteRun,
 ) -> CommandResult {
-    if let Some((error, mut headline)) = verification_error(&complete.verification) {
-        if complete.report.is_none() {
-            headline = "no changes, but the verification failed";
+    complete.verification = match check_verification(complete.verification) {
+        Ok(verification) => verification,
+        Err((error, mut headline)) => {
+            if complete.report.is_none() {
+                headline = "no changes, but the verification failed";
+            }
+            return Err(run.fail(error, headline).await);
         }
-        return Err(run.fail(error, headline).await);
-    }
+    };
 
     let mut summary = summarize_complete_run(&run, follow_up, &complete);
     let skipped = complete.skipped;
@@ -184,11 +187,15 @@ async fn report_complete_run(
     Err(run.fail_with_summary(failure, summary).await)
 }
 
-/// Returns the error and the headline if a verification makes its run fail.
-fn verification_error(verification: &Verification) -> Option<(CommandError, &'static str)> {
+/// Fails with an error and a headline if the verification makes its run fail.
+fn check_verification(
+    verification: Verification,
+) -> Result<Verification, (CommandError, &'static str)> {
     match verification {
-        Verification::NotDue | Verification::Passed | Verification::Inconclusive => None,
-        Verification::Failed => Some((
+        Verification::NotDue | Verification::Passed | Verification::Inconclusive => {
+            Ok(verification)
+        }
+        Verification::Failed => Err((
             CommandError::Reported(FailureKind::Unverified),
             "deployed, but the verification failed",
         )),
@@ -196,21 +203,21 @@ fn verification_error(verification: &Verification) -> Option<(CommandError, &'st
             let problem = Problem::new(ErrorCode::Interrupted, "the verification was interrupted")
                 .with_help("run `sdtd verify`");
             let failure = CommandFailure::new(FailureKind::Interrupted, problem);
-            Some((failure.into(), "deployed, but not verified"))
+            Err((failure.into(), "deployed, but not verified"))
         }
         Verification::NotConverged(plan) => {
-            let steps = plan_text(plan, PlanDetail::Steps);
+            let steps = plan_text(&plan, PlanDetail::Steps);
             let cause = format!("a second plan right after the deployment is not empty:\n{steps}");
             let help =
                 "another program changes what sdtd writes; `sdtd plan` shows the differences";
             let problem = Problem::new(ErrorCode::PlanNotStable, cause).with_help(help);
-            Some((
+            Err((
                 problem.into(),
                 "deployed and verified, but a second plan found changes",
             ))
         }
-        Verification::NoSecondPlan(failure) => Some((
-            failure.clone().into(),
+        Verification::NoSecondPlan(failure) => Err((
+            failure.into(),
             "deployed and verified, but a second plan could not be made",
         )),
     }

@@ -1,11 +1,11 @@
 //! Finds the hosts that an option names, and places the new members of `sdtd scale --on` on them.
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::Cluster;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::placement::Placement;
+use sdtd_plan::Placement;
 use sdtd_run::Session;
 use sdtd_run::observe::observe_all;
 
@@ -44,7 +44,7 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
 /// the inventory key that names the role in `service`.
 ///
 /// # Errors
-/// When the records can't be read, or that does not grow the role to `count` members.
+/// When the records can't be read, or adding `new_hosts` does not grow the role to `count` members.
 pub(crate) async fn hosts_after_scaling(
     session: &Session,
     service: &str,
@@ -126,7 +126,7 @@ fn list_role_hosts(
 mod tests {
     use super::*;
 
-    /// What becomes of members on `a` and `b` if there shall be `n`.
+    /// Scales a role on hosts `a` and `b` to `n` members with `--on`, and returns its hosts.
     fn list(n: u16, on: &str) -> Result<Vec<String>, String> {
         let known = ["a", "b", "c", "d"].map(|name| name.parse::<HostName>().expect("a name"));
         let known: Vec<&HostName> = known.iter().collect();
@@ -146,12 +146,12 @@ mod tests {
     }
 
     #[test]
-    fn new_ones_go_behind_those_that_are_there() {
+    fn new_hosts_are_appended_to_existing_members() {
         assert_eq!(list(4, "d,c").unwrap(), ["a", "b", "d", "c"]);
     }
 
     #[test]
-    fn hosts_that_are_not_what_the_number_asks_for_are_refused() {
+    fn invalid_hosts_or_mismatched_count_are_rejected() {
         for (n, on, why) in [
             (3, "z", "no host `z`"),
             (3, "b", "b already has the member db.node@b"),

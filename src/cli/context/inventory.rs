@@ -5,18 +5,17 @@
 
 use std::collections::BTreeMap;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
 use sdtd_inventory::{
     FindingSeverity, FindingStyle, InventoryError, InventoryVariables, LoadedInventory,
     ReadContext, VariableUse, find_secrets_source, list_variable_uses,
 };
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::secret_parts;
 use sdtd_model::security::SecretsSource;
-use sdtd_plan::PlanInput;
-use sdtd_plan::transitions::secret_settings::secrets_to_mask;
+use sdtd_plan::{PlanInput, secrets_to_mask};
 use sdtd_run::fleet::assign_local_roots;
 use sdtd_security::SecretStore;
 
@@ -34,7 +33,7 @@ pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
         .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
 }
 
-/// A checked inventory, with what it was checked against.
+/// A validated inventory, with the catalog and the secrets that it was loaded with.
 pub struct OpenedInventory {
     /// The inventory.
     pub loaded: LoadedInventory,
@@ -55,20 +54,20 @@ pub fn open_inventory(
     open_edited_inventory(global, inventory, |_, text| Ok(text.to_owned()))
 }
 
-/// Like [`open_inventory`], for a command that contacts no host. It runs no command of the inventory,
-/// so variables that one would print get a placeholder.
+/// Like [`open_inventory`], for a command that contacts no host. It does not run the inventory's
+/// secrets command, so the variables that would come from it get a placeholder.
 pub fn open_inventory_offline(
     global: &GlobalArgs,
     inventory: &InventoryArg,
 ) -> Result<OpenedInventory, CommandFailure> {
-    open_for(Purpose::Look, global, inventory, |_, text| {
+    open_for(Purpose::Offline, global, inventory, |_, text| {
         Ok(text.to_owned())
     })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    Look,
+    Offline,
     ContactHosts,
 }
 
@@ -110,8 +109,8 @@ fn open_for(
     let uses = list_variable_uses(written);
     let secret_store = match find_secrets_source(written, &context) {
         None => None,
-        Some(source @ SecretsSource::Command { .. }) if purpose == Purpose::Look => {
-            for VariableUse { name, .. } in uses.iter().filter(|one| !one.has_default) {
+        Some(source @ SecretsSource::Command { .. }) if purpose == Purpose::Offline => {
+            for VariableUse { name, .. } in uses.iter().filter(|usage| !usage.has_default) {
                 env.entry(name.clone())
                     .or_insert_with(|| format!("secret-not-read-{name}"));
             }
@@ -126,8 +125,8 @@ fn open_for(
             Some(store)
         }
     };
-    let secret_uses = uses.iter().filter(|one| one.may_be_secret);
-    let values = secret_uses.filter_map(|one| env.get(&one.name));
+    let secret_uses = uses.iter().filter(|usage| usage.may_be_secret);
+    let values = secret_uses.filter_map(|usage| env.get(&usage.name));
     report::hide_secrets(values.flat_map(|value| secret_parts(value)).collect());
 
     let read = |text: Option<&str>| {
@@ -184,9 +183,10 @@ pub(crate) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> 
         let problems = findings.to_problems(FindingSeverity::Error);
         return CommandFailure::of_problems(kind, problems);
     }
-    let style = match Output::is_terminal() {
-        true => FindingStyle::Coloured,
-        false => FindingStyle::Plain,
+    let style = if Output::is_terminal() {
+        FindingStyle::Coloured
+    } else {
+        FindingStyle::Plain
     };
     CommandFailure::from_cause(kind, ErrorCode::InventoryInvalid, findings.render(style))
 }

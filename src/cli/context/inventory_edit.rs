@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use similar::{ChangeTag, TextDiff};
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
-use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_inventory::edit::set_scalar;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
@@ -73,6 +74,24 @@ pub fn open_with_edit(
     Ok((opened, Some(edit).filter(|edit| edit.text != edit.before)))
 }
 
+/// Returns the inventory's text with a service's `key` set to `value`.
+pub(crate) fn set_setting(
+    text: &str,
+    service: &str,
+    key: &str,
+    value: &str,
+) -> Result<String, CommandFailure> {
+    set_scalar(text, &["services", service, key], value).map_err(|error| {
+        let help = format!(
+            "write `services: {{ {service}: {{ {key}: {value} }} }}`; then run `sdtd deploy`"
+        );
+        CommandFailure::new(
+            FailureKind::Usage,
+            Problem::new(ErrorCode::InventoryNotEditable, error.to_string()).with_help(help),
+        )
+    })
+}
+
 fn changed_lines(before: &str, after: &str) -> String {
     let mut out = String::new();
     for change in TextDiff::from_lines(before, after).iter_all_changes() {
@@ -86,8 +105,7 @@ fn changed_lines(before: &str, after: &str) -> String {
     out
 }
 
-/// Writes an inventory completely or not at all. Keeps an existing file's permissions, and symbolic
-/// links.
+/// Writes an inventory atomically. Preserves an existing file's permissions, and follows symlinks.
 pub(crate) fn write_inventory(path: &Path, text: &str) -> anyhow::Result<()> {
     replace_file(path, text).with_context(|| format!("can't write {}", path.display()))
 }
@@ -99,13 +117,13 @@ fn replace_file(path: &Path, text: &str) -> std::io::Result<()> {
         .parent()
         .filter(|folder| !folder.as_os_str().is_empty());
 
-    // A file that was there keeps its permissions.
+    // An existing file keeps its permissions.
     let permissions = std::fs::metadata(&path).ok().map(|old| old.permissions());
     let mut file = tempfile::Builder::new()
         .permissions(permissions.clone().unwrap_or(Permissions::from_mode(0o666)))
         .tempfile_in(folder.unwrap_or(Path::new(".")))?;
     if let Some(permissions) = permissions {
-        // Creating the file has removed the bits of the umask.
+        // The umask was applied on creation, so set the permissions again.
         file.as_file().set_permissions(permissions)?;
     }
 
@@ -120,7 +138,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_somebody_changed_meanwhile_is_left_as_it_is() {
+    fn setting_is_inserted_then_overwritten() {
+        let text = "services: { db: { nodes: 3 } }\n";
+        let inserted = set_setting(text, "db", "version", "3.9.1").unwrap();
+        assert_eq!(inserted, "services: { db: { version: 3.9.1, nodes: 3 } }\n");
+        let changed = set_setting(&inserted, "db", "version", "4.1.1").unwrap();
+        assert_eq!(changed, "services: { db: { version: 4.1.1, nodes: 3 } }\n");
+    }
+
+    #[test]
+    fn concurrently_modified_inventory_is_not_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("inventory.yaml");
         let edit = InventoryEdit {

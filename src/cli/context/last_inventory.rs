@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 

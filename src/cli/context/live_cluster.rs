@@ -1,18 +1,18 @@
-//! What the commands share that use a running cluster. They work while hosts are down, and nothing
-//! here takes the lock.
+//! Helpers for the commands that use a running cluster. They work while hosts are down, and none
+//! of them takes the cluster lock.
 
 use std::sync::Arc;
 
 use tracing::debug;
 
+use crate::failure::CommandFailure;
 use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
-use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_monitor::Collector;
-use sdtd_plan::hosts::current_instances::valid_records;
+use sdtd_plan::valid_records;
 use sdtd_plan_model::ClusterView;
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_reachable;
@@ -178,7 +178,7 @@ impl MessageService {
         })
     }
 
-    /// Switches the client to a user's login. Fails if that may neither read nor write `topic`.
+    /// Authenticates the client as `login`. Fails if the login may neither read nor write `topic`.
     pub(crate) async fn use_login(
         &mut self,
         login: &LoginName,

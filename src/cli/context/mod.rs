@@ -1,4 +1,4 @@
-//! What commands stand on. A command opens its [`inventory`], begins a [`run`] that connects to
+//! Shared setup of commands. A command opens its [`inventory`], begins a [`run`] that connects to
 //! the hosts and starts its [`reporters`], and then applies a [`change`] or uses the
 //! [`live_cluster`]. Nothing here knows a particular command.
 

@@ -2,11 +2,12 @@
 
 use async_trait::async_trait;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
-use sdtd_plan::view::plan_text::changes_text;
+use sdtd_plan::changes_text;
 use sdtd_plan_model::Plan;
+use sdtd_run::OperatorError;
 use sdtd_run::apply::{Answer, Confirmation, Operator};
 use sdtd_security::ClusterSecrets;
 
@@ -22,9 +23,9 @@ use super::run::CommandRun;
 pub struct CommandOperator<'a> {
     pub global: &'a GlobalArgs,
     pub run: &'a CommandRun,
-    /// What is written to the inventory once the user agrees.
+    /// The inventory edit to write after confirmation.
     pub edit: Option<InventoryEdit>,
-    /// Whether later commands take this inventory if they are given none.
+    /// Whether this inventory becomes the default for later commands.
     pub remembers_inventory: bool,
 }
 
@@ -41,7 +42,7 @@ impl Operator for CommandOperator<'_> {
             unchanged: plan.unchanged,
         });
 
-        // An empty plan is never committed.
+        // `commit` is not called for an empty plan, so remember the inventory here.
         if plan.is_empty() && self.edit.is_none() {
             self.remember_inventory();
         }
@@ -55,7 +56,7 @@ impl Operator for CommandOperator<'_> {
         self.edit.is_some()
     }
 
-    async fn confirm(&mut self, confirmation: Confirmation) -> Result<Answer, CommandFailure> {
+    async fn confirm(&mut self, confirmation: Confirmation) -> Result<Answer, OperatorError> {
         let answer = match confirmation {
             Confirmation::Plan => ask_yes_or_no(self.global, self.run).await?,
             Confirmation::Destruction => {
@@ -69,7 +70,7 @@ impl Operator for CommandOperator<'_> {
         Ok(answer)
     }
 
-    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), CommandFailure> {
+    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), OperatorError> {
         self.run.save_secrets(secrets)?;
         if let Some(edit) = &self.edit {
             edit.write()?;
@@ -152,7 +153,7 @@ async fn ask_for_name(
     }
 }
 
-/// Waits until what the question is about has been printed. Fails if nobody can answer.
+/// Flushes the run's output, so that it precedes the prompt. Fails if nobody can answer.
 async fn prepare_question(run: &CommandRun, subject: &str) -> Result<(), CommandFailure> {
     run.events.flush().await;
     if report::can_confirm() {

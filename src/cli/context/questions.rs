@@ -1,6 +1,6 @@
-//! Questions that an option, the user at a terminal, or a default answers.
+//! Interactive prompts, which a command-line option or a default can answer instead.
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::error::usage_error;

@@ -10,7 +10,7 @@ use sdtd_model::event::{EventKind, RunSummary};
 use sdtd_model::event_sink::EventSink;
 
 use crate::cli::args::global::GlobalArgs;
-use crate::report::{self, OutputFormat, OutputOptions, Reporters, SecretMask};
+use crate::report::{self, OutputFormat, OutputOptions, Reporters};
 
 use super::inventory::OpenedInventory;
 use super::unreachable::UnreachablePolicy;
@@ -87,7 +87,6 @@ fn start_reporters(
             OutputFormat::Auto
         },
         level: global.verbosity(),
-        secrets: SecretMask::default(),
         state: logs.map(|logs| logs.join(&cluster)),
     };
     let reporters = Reporters::new(&options);

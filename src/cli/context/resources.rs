@@ -1,10 +1,10 @@
-//! What this program lends to the engine: its drivers, its package cache, and itself.
+//! Resources that the CLI passes to the engine: drivers, the package cache, and how to re-run sdtd.
 
 use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
 
-use sdtd_drill::drill_run::SelfInvocation;
+use sdtd_drill::SelfInvocation;
 use sdtd_driver::DriverRegistry;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -47,5 +47,5 @@ pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvo
 /// Creates the registry of the built-in drivers.
 #[must_use]
 pub fn create_drivers() -> DriverRegistry {
-    DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))
+    DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::KafkaDriver))
 }

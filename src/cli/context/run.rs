@@ -1,6 +1,6 @@
 //! A command's run: its connections to the hosts, its output, and how it ends.
 //!
-//! 1. The first Ctrl-C lets the steps that have begun finish. The second ends sdtd at once.
+//! 1. The first Ctrl-C lets the steps that have begun finish. The second exits immediately.
 //! 2. SIGTERM and SIGHUP count as the first Ctrl-C once the run has something to finish.
 //! 3. The reporters end when the last event sink is dropped, so whatever holds one, such as a clone
 //!    of the session, must be dropped before the run is closed.
@@ -12,16 +12,16 @@ use tempfile::TempDir;
 use tokio::task::{AbortHandle, JoinHandle};
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::lock::ClusterLock;
 use sdtd_inventory::Host;
 use sdtd_model::StopSignal;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem, RunSummary};
 use sdtd_model::event_sink::EventSink;
-use sdtd_run::fleet::sudo::become_root_if_free;
 use sdtd_run::fleet::{
-    ConnectOptions, ConnectResult, Fleet, HostConnector, accept_host_keys, connect_hosts,
+    ConnectOptions, ConnectResult, Fleet, HostConnector, accept_host_keys, become_root_if_free,
+    connect_hosts,
 };
 use sdtd_run::observe::{dead_host_advice, report_unreachable_hosts};
 use sdtd_run::{Observed, RunConfig, Session};
@@ -42,7 +42,8 @@ use super::termination::TerminationSignals;
 use super::unreachable::UnreachablePolicy;
 use super::user_folders::UserFolders;
 
-/// A command's connections and output. One of its methods must end it, or output may be lost.
+/// A command's connections and output. End it with `close`, `finish_with_summary` or `fail`, or
+/// output may be lost.
 pub struct CommandRun {
     /// The session, which plans and applies changes.
     pub session: Session,
@@ -66,19 +67,19 @@ pub struct CommandRun {
     pub id: String,
     /// The folder of SSH control sockets; deleted at the end of the run.
     pub sockets: TempDir,
-    /// When it began.
+    /// When the run started.
     pub began: std::time::Instant,
     /// Whether commands run as the login user on some hosts, which only [`RootNeed::IfFree`] allows.
     lacks_root: bool,
 }
 
-/// Whether a command needs root's rights on the hosts.
+/// Whether a command needs root privileges on the hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RootNeed {
-    /// It does, and asks for sudo's password if it must.
+    /// The command needs root, and prompts for the sudo password if necessary.
     Always,
-    /// It only talks to services, and does without where sudo asks for a password. Anybody can read
-    /// the hosts' records, which say where the services are.
+    /// The command only talks to services, and runs unprivileged where sudo needs a password. The
+    /// hosts' records, which locate the services, are world-readable.
     IfFree,
 }
 
@@ -103,7 +104,7 @@ pub(crate) async fn begin_run(
     .await
 }
 
-/// Like [`begin_run`], but the command says whether it needs root's rights.
+/// Like [`begin_run`], but the command says whether it needs root privileges.
 pub(crate) async fn begin_run_with(
     global: &GlobalArgs,
     opened: OpenedInventory,
@@ -146,8 +147,8 @@ pub(crate) async fn begin_run_with(
             .map(|()| false),
     };
 
-    // Hosts that are connected later in the run need the same options and passwords. They get their
-    // time: a host that is just slow would otherwise never be connected.
+    // Hosts that are connected later in the run need the same options and passwords. They have no
+    // straggler timeout: a host that is just slow would otherwise never be connected.
     let access = ConnectOptions {
         straggler_wait: None,
         ..access
@@ -160,7 +161,7 @@ pub(crate) async fn begin_run_with(
             let mut hosts = connect_with_questions(hosts, access, asks.as_ref()).await;
             match root_need {
                 RootNeed::IfFree => _ = become_root_if_free(&mut hosts).await,
-                // Only a question can fail.
+                // Only the password prompt can fail, and there is none here.
                 RootNeed::Always => _ = keyring.become_root(&mut hosts, stored, None).await,
             }
             hosts
@@ -215,11 +216,12 @@ pub(crate) async fn begin_run_with(
 
     let missing = run.session.fleet.missing();
     if missing.iter().any(|(_, e)| unreachable_policy.ends_run(e)) {
-        let headline = match missing.iter().all(|(_, e)| e.is_out_of_reach()) {
-            true => "hosts are unreachable; nothing was changed",
-            false => "sdtd has no access to some hosts; nothing was changed",
+        let headline = if missing.iter().all(|(_, error)| error.is_out_of_reach()) {
+            "hosts are unreachable; nothing was changed"
+        } else {
+            "sdtd has no access to some hosts; nothing was changed"
         };
-        let mut failure = report_unreachable_hosts(&run.events, missing);
+        let mut failure = CommandFailure::from(report_unreachable_hosts(&run.events, missing));
         if unreachable_policy == UnreachablePolicy::Fatal {
             let advice = dead_host_advice(&format!("`{command}` needs all hosts"), missing);
             failure.problems.extend(advice.map(|advice| match command {
@@ -266,7 +268,7 @@ pub(crate) async fn begin_unlogged_run(
     .await
 }
 
-/// The first Ctrl-C requests `stop` and warns through `events`. The second ends sdtd at once.
+/// The first Ctrl-C requests `stop` and warns through `events`. The second exits immediately.
 fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandle {
     let stop = stop.clone();
     let task = tokio::spawn(async move {
@@ -316,8 +318,8 @@ impl CommandRun {
         self.session.config.state_folder.clone()
     }
 
-    /// From now on, SIGTERM and SIGHUP end the run in good order, as the first Ctrl-C does. Until a
-    /// run takes the lock, they may end it at once.
+    /// From now on, SIGTERM and SIGHUP stop the run gracefully, as the first Ctrl-C does. Until a
+    /// run takes the lock, these signals may kill the process immediately.
     pub fn handle_terminations(&self) {
         self.terminations.get_or_init(|| {
             let stop = self.session.stop.clone();
@@ -333,21 +335,21 @@ impl CommandRun {
     /// Runs `work` under the cluster's lock, for which it waits as long as `--lock-wait` says.
     ///
     /// # Errors
-    /// When somebody else holds it, or most hosts can't be asked.
+    /// When another run holds the lock, or most hosts are unreachable.
     pub async fn with_lock<T>(
         &self,
         observed: &Observed,
         work: impl AsyncFnOnce(&ClusterLock) -> T,
     ) -> Result<T, CommandFailure> {
         self.handle_terminations();
-        self.session.with_lock(&observed.cluster, work).await
+        Ok(self.session.with_lock(&observed.cluster, work).await?)
     }
 
     /// Runs a change that a service makes itself, such as a new topic, under the cluster's lock.
-    /// Only root can take the lock, so a run without its rights just waits until the lock is free.
+    /// Only root can take the lock, so an unprivileged run just waits until the lock is free.
     ///
     /// # Errors
-    /// When somebody else holds it, most hosts can't be asked, or `change` fails.
+    /// When another run holds the lock, most hosts are unreachable, or `change` fails.
     pub async fn change_service<T>(
         &self,
         observed: &Observed,

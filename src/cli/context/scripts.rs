@@ -1,4 +1,4 @@
-//! Runs scripts on many hosts at once, and prints their output, for `sdtd exec` and `sdtd logs`.
+//! Runs scripts on hosts concurrently, and prints their output, for `sdtd exec` and `sdtd logs`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use serde::Serialize;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::{HostError, host_problems};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::HostName;
@@ -31,7 +31,7 @@ struct OutputLine {
 /// The name for a script's output, its host, and how it ended.
 pub type ScriptResult = (String, HostName, Result<ScriptEnd, HostError>);
 
-/// How a script has ended on a host that answered.
+/// How a script has ended on a reachable host.
 pub enum ScriptEnd {
     Exited(i32),
     TimedOut,
@@ -52,16 +52,16 @@ pub struct ScriptJob {
 pub struct LineFilter {
     /// Lines that match one of these patterns are hidden.
     pub without: Vec<Regex>,
-    /// Show only this many lines, the last ones, when the script has ended; `None` shows all as they come.
+    /// Show only the last N lines, after the script has ended; `None` streams all lines.
     pub last: Option<usize>,
 }
 
 /// The keep-alive line that the script for following a log prints regularly.
-/// Once nobody reads it, the script ends, and `tail` and `journalctl` with it.
-pub const ALIVE: &str = "@sdtd-alive";
+/// When that write fails because sdtd is gone, the script ends, and so do `tail` and `journalctl`.
+pub const KEEP_ALIVE_LINE: &str = "@sdtd-alive";
 
-/// Runs scripts at once on the connected hosts, and prints their output. Returns their results in
-/// the order in which they ended; `None` if interrupted.
+/// Runs scripts concurrently on the connected hosts, and prints their output. Returns their
+/// results in the order in which they ended; `None` if interrupted.
 pub async fn run_scripts(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -86,9 +86,9 @@ pub async fn run_scripts(
                     return;
                 }
                 match job.shown.last {
-                    Some(most) => {
+                    Some(max_lines) => {
                         last.push_back(line.to_owned());
-                        last.drain(..last.len().saturating_sub(most));
+                        last.drain(..last.len().saturating_sub(max_lines));
                     }
                     None => send_line(&sender, &job.who, line),
                 }
@@ -98,7 +98,7 @@ pub async fn run_scripts(
             let ended = remote
                 .run_script(&job.script, job.within, &mut handle_line)
                 .await;
-            // A command can also end with the exit code of `timeout` by itself.
+            // `timeout` exits with 124, but so can the command, so check the elapsed time too.
             let ended = ended.map(|code| match code {
                 Some(124) if began.elapsed() >= job.within => ScriptEnd::TimedOut,
                 Some(code) => ScriptEnd::Exited(code),
@@ -128,8 +128,8 @@ pub async fn run_scripts(
 }
 
 fn send_line(sender: &UnboundedSender<OutputLine>, who: &str, line: &str) {
-    if line != ALIVE {
-        // Nobody listens any more only when the run ends.
+    if line != KEEP_ALIVE_LINE {
+        // The receiver is dropped only when the run ends, so a failed send can be ignored.
         let _ = sender.send(OutputLine {
             v: SCHEMA,
             who: who.to_owned(),

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::ServiceDescriptor;
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::{DriverRequest, ServiceDriver, Users};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
@@ -20,7 +20,7 @@ pub struct ServiceHandle {
     pub service: ServiceName,
     /// The driver's action that the descriptor names.
     pub action: DriverAction,
-    /// Its driver.
+    /// The service's driver.
     pub driver: Arc<dyn ServiceDriver>,
     /// The prober for the service's cluster.
     pub prober: Prober,

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use sdtd_model::digest::sha256_hex;
 
-/// `None` also if the folder's path is too long for control sockets.
+/// Returns `$XDG_RUNTIME_DIR`; `None` if it is missing, or too long for a Unix socket path.
 fn runtime_folder() -> Option<PathBuf> {
     let dir = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
     dir.filter(|dir| dir.as_os_str().len() < 40 && dir.is_dir())

@@ -3,19 +3,18 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_plan::hosts::sudoers::SudoUsers;
-use sdtd_run::fleet::ConnectResult;
-use sdtd_run::fleet::sudo::{AskPassword, Variables, is_password_variable};
+use sdtd_plan::SudoUsers;
+use sdtd_run::fleet::{AskPassword, ConnectResult, Variables, is_password_variable};
 use sdtd_security::SecretStore;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::report::{self, TerminalScreen};
 
-/// The most hosts that a prompt names.
-const NAMED_HOSTS: usize = 5;
+/// The maximum number of hosts that the password prompt lists.
+const MAX_NAMED_HOSTS: usize = 5;
 
 /// Returns the variables with sudo's passwords, and masks them in all output. The environment wins
 /// over the secrets. There are none with `--ask-sudo-password`.
@@ -30,7 +29,7 @@ pub fn stored_passwords(global: &GlobalArgs, store: &SecretStore) -> Variables {
     variables
 }
 
-/// Gets root's rights on the connected hosts, and asks for passwords if there is a terminal.
+/// Gains root privileges on the connected hosts, and asks for passwords if there is a terminal.
 ///
 /// # Errors
 /// When the user presses Ctrl-C.
@@ -43,8 +42,8 @@ pub async fn become_root(
     let ask = |users: &SudoUsers, reason| screen.suspend(|| ask_password(users, reason));
     let ask = report::can_ask_secret().then_some::<AskPassword<'_>>(&ask);
     tokio::select! {
-        // The prompt raises SIGINT for Ctrl-C. Without a handler by then, sdtd would end at once,
-        // and leave the terminal without its echo.
+        // The prompt raises SIGINT for Ctrl-C. Without a handler by then, sdtd would be killed,
+        // and leave the terminal with echo disabled.
         biased;
         _ = tokio::signal::ctrl_c() => {}
         Ok(()) = global.sudo_keyring.become_root(hosts, stored, ask) => return Ok(()),
@@ -57,12 +56,12 @@ pub async fn become_root(
 }
 
 fn ask_password(users: &SudoUsers, reason: Option<String>) -> io::Result<String> {
-    let names = BTreeSet::from_iter(users.values().map(String::as_str));
-    let names = Vec::from_iter(names).join(" or ");
-    let hosts = users.keys().take(NAMED_HOSTS).map(HostName::as_str);
-    let mut hosts = Vec::from_iter(hosts).join(", ");
-    if users.len() > NAMED_HOSTS {
-        hosts += &format!(" and {} more", users.len() - NAMED_HOSTS);
+    let names: BTreeSet<_> = users.values().map(String::as_str).collect();
+    let names = names.into_iter().collect::<Vec<_>>().join(" or ");
+    let hosts = users.keys().take(MAX_NAMED_HOSTS).map(HostName::as_str);
+    let mut hosts = hosts.collect::<Vec<_>>().join(", ");
+    if users.len() > MAX_NAMED_HOSTS {
+        hosts += &format!(" and {} more", users.len() - MAX_NAMED_HOSTS);
     }
 
     let reason = reason.map(|reason| format!("{reason}.\n"));

@@ -1,7 +1,7 @@
 //! SIGTERM and SIGHUP, by which a service manager or a closed terminal ends a run.
 //!
-//! They end a process at once until somebody listens for them, and never again afterwards. So only
-//! a run that has something to finish listens: one that has taken the cluster's lock.
+//! These signals kill the process until a handler is installed, and the default action is never
+//! restored. So a run installs handlers only once it has taken the cluster's lock.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::debug;
@@ -13,7 +13,7 @@ pub(crate) struct TerminationSignals {
 }
 
 impl TerminationSignals {
-    /// Begins to listen. A signal for which the system refuses that keeps its usual effect.
+    /// Installs the signal handlers. If that fails for a signal, it keeps its default action.
     pub(crate) fn listen() -> Self {
         Self {
             terminate: listen_for(SignalKind::terminate()),
@@ -45,7 +45,7 @@ async fn receive_signal(signal: &mut Option<Signal>) {
     }
 }
 
-/// Whether sdtd runs under `nohup`, which a listener would undo. See `SigIgn` in proc(5).
+/// Whether SIGHUP is ignored, as under `nohup`; a handler would undo that. See `SigIgn` in proc(5).
 fn is_hangup_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -1,8 +1,8 @@
 //! Finds topics through the driver of their service.
 
+use crate::failure::CommandFailure;
 use sdtd_driver::TopicInfo;
 use sdtd_inventory::nearest::suggest_names;
-use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::digest::sha256_hex;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::security::SecretsSource;
@@ -22,8 +22,8 @@ use crate::report;
 
 use super::user_folders::UserFolders;
 
-/// The keywords of ssh_config(5) that only say where and how to log in. Many others run a program,
-/// load a library, write a file, or open this machine to the host.
+/// The keywords of ssh_config(5) that only set the target and authentication. Many others run a
+/// program, load a library, write a file, or open this machine to the host.
 const HARMLESS_SSH_KEYWORDS: [&str; 14] = [
     "batchmode",
     "connecttimeout",
@@ -41,9 +41,9 @@ const HARMLESS_SSH_KEYWORDS: [&str; 14] = [
     "userknownhostsfile",
 ];
 
-/// The signs that end or change the path of an `Include`. With one, ssh would read another file than
-/// the one that was checked.
-const EXPANDED_BY_INCLUDE: [char; 7] = ['"', '\\', '*', '?', '[', '$', '%'];
+/// Characters that ssh treats specially in an `Include` path. With any of them, ssh could read a
+/// different file than the one that was checked.
+const INCLUDE_METACHARACTERS: [char; 7] = ['"', '\\', '*', '?', '[', '$', '%'];
 
 /// What the user allows the inventories of one folder to run.
 pub(super) struct FolderTrust {
@@ -57,7 +57,7 @@ impl FolderTrust {
     pub(super) fn new(global: &GlobalArgs, dirs: &UserFolders, folder: &Path) -> Self {
         Self {
             folder: folder.canonicalize().unwrap_or_else(|_| folder.to_owned()),
-            // No cluster can have this name.
+            // `_trusted` is not a valid cluster name, so it can't collide with a cluster's folder.
             consents: dirs.state.join("_trusted"),
             assumes_yes: global.yes,
         }
@@ -81,12 +81,13 @@ impl FolderTrust {
             match &host.connection {
                 HostConnection::Ssh { config, key, .. } => {
                     refuse_special_path("ssh.key", key.as_deref(), &['"', '\\'])?;
-                    refuse_special_path("ssh.config", config.as_deref(), &EXPANDED_BY_INCLUDE)?;
+                    refuse_special_path("ssh.config", config.as_deref(), &INCLUDE_METACHARACTERS)?;
                     configs.extend(config);
                 }
                 HostConnection::Local { root: None } => {}
                 HostConnection::Local { root: Some(root) } => {
-                    // With `--yes`, the deploy that fills the folder saves later commands the question.
+                    // With `--yes`, record consent before the first deploy creates the scripts, so
+                    // that later commands don't prompt.
                     if self.assumes_yes || root.join("var/lib/sdtd").exists() {
                         self.require(
                             "the scripts in the `root:` of a local host",
@@ -147,17 +148,20 @@ impl FolderTrust {
     }
 }
 
-/// These paths become a line of ssh's configuration, which has no way to escape all signs.
+/// Rejects a path with special characters: it goes into ssh's config, which can't escape them all.
 fn refuse_special_path(
     key: &str,
     path: Option<&Path>,
-    signs: &[char],
+    special_chars: &[char],
 ) -> Result<(), CommandFailure> {
     let path = path.map(Path::to_string_lossy).unwrap_or_default();
-    let Some(sign) = path.chars().find(|c| c.is_control() || signs.contains(c)) else {
+    let Some(special) = path
+        .chars()
+        .find(|c| c.is_control() || special_chars.contains(c))
+    else {
         return Ok(());
     };
-    let cause = format!("the path of `{key}` has {sign:?}, which ssh would misread: {path:?}");
+    let cause = format!("the path of `{key}` has {special:?}, which ssh would misread: {path:?}");
     let problem =
         Problem::new(ErrorCode::InvalidValue, cause).with_help("rename the file or its folder");
     Err(CommandFailure::new(FailureKind::Usage, problem))
@@ -165,7 +169,10 @@ fn refuse_special_path(
 
 fn is_harmless(line: &str) -> bool {
     let line = line.to_lowercase();
-    let words = Vec::from_iter(line.split([' ', '\t', '=']).filter(|word| !word.is_empty()));
+    let words: Vec<_> = line
+        .split([' ', '\t', '='])
+        .filter(|word| !word.is_empty())
+        .collect();
     match words[..] {
         [] | ["stricthostkeychecking", "yes" | "ask"] => true,
         [first, ..] if first.starts_with('#') => true,

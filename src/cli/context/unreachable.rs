@@ -1,7 +1,7 @@
-//! What hosts that do not answer, or that refuse sdtd, mean for a command.
+//! How commands handle hosts that are unreachable, or that reject authentication or sudo.
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::{HostError, host_problems};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_run::Observed;
@@ -14,10 +14,11 @@ use crate::cli::error::{CommandError, CommandResult};
 pub enum UnreachablePolicy {
     /// The run ends if any host can't be reached.
     Fatal,
-    /// The run skips hosts that are off or unreachable. Other errors, such as a refused login, end it.
+    /// The run skips hosts that are off or unreachable. Other errors, such as failed SSH
+    /// authentication, end the run.
     OutOfReach,
-    /// The run skips all hosts with errors. It only reads: it writes no log, and the first Ctrl-C ends it without a
-    /// message.
+    /// The run skips all hosts with errors. It only reads: it writes no log, and the first Ctrl-C
+    /// ends it without a message.
     Ignore,
 }
 
@@ -32,19 +33,19 @@ impl UnreachablePolicy {
     }
 }
 
-/// Fails if `failed` lists any host. The error names them, except with `--json`, whose document has
-/// done so.
+/// Fails if `failed` lists any host. The error names the hosts, except with `--json`, where the
+/// command's document already lists them.
 pub fn fail_if_unreachable(global: &GlobalArgs, failed: &[(HostName, HostError)]) -> CommandResult {
     fail_for_hosts(global, failed, FailureKind::Unreachable)
 }
 
-/// Like [`fail_if_unreachable`], for a command that has shown what the other hosts know.
+/// Like [`fail_if_unreachable`], for a command that has printed the reachable hosts' results.
 pub fn fail_if_hosts_are_missing(global: &GlobalArgs, observed: &Observed) -> CommandResult {
     fail_for_hosts(global, &observed.missing, missing_hosts_kind(observed))
 }
 
-/// Returns what the missing hosts mean for a command that only reads. A minority that is off is a
-/// fault of the cluster. Anything else is more likely one of this machine or of its access.
+/// Returns the failure kind of a read-only command with missing hosts. An unreachable minority is a
+/// fault of the cluster. Anything else more likely lies with this machine or its credentials.
 pub fn missing_hosts_kind(observed: &Observed) -> FailureKind {
     let are_off = observed.missing.iter().all(|(_, e)| e.is_out_of_reach());
     if are_off && observed.missing.len() * 2 < observed.cluster.listed_hosts().count() {
@@ -68,7 +69,7 @@ fn fail_for_hosts(
     Err(CommandFailure::of_problems(kind, host_problems(failed)).into())
 }
 
-/// Returns the names of the hosts that do not answer, and the problems of those that refuse sdtd.
+/// Returns the names of the unreachable hosts, and the problems of the hosts that deny access.
 pub fn split_host_errors(failed: &[(HostName, HostError)]) -> (Vec<String>, Vec<Problem>) {
     let (silent, refusing): (Vec<_>, Vec<_>) = failed
         .iter()

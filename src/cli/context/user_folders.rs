@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use etcetera::BaseStrategy;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 
 /// The folders for sdtd's own files on this machine.

@@ -1,12 +1,12 @@
 // Keeps a page of the dashboard current. The server renders all HTML; this script only puts it in place, and draws the charts.
 "use strict";
 (() => {
-  /** The seconds that the charts show at most, and at least. */
-  const [LONGEST_SPAN, SHORTEST_SPAN] = [900, 120];
-  /** The most rows of messages that the page keeps. */
-  const ROW_LIMIT = 500;
+  /** The maximum and minimum time span of the charts, in seconds. */
+  const [MAX_SPAN_S, MIN_SPAN_S] = [900, 120];
+  /** The maximum number of message rows that the page keeps. */
+  const MAX_ROWS = 500;
   /** The milliseconds without an update after which the page says that it is out of date. */
-  const SILENCE = 5000;
+  const STALE_AFTER_MS = 5000;
 
   const root = document.documentElement;
   const page = document.body.dataset.page;
@@ -18,7 +18,7 @@
     return fetch(path, { method: "POST", headers, body: new URLSearchParams(fields) });
   }
 
-  /** Trades the token in the address for a session, or says how to get one. */
+  /** Redeems the token in the URL fragment for a session, or shows how to get a token. */
   async function logIn() {
     const token = new URLSearchParams(location.hash.slice(1)).get("token");
     const response = token && (await postForm("login", { token }));
@@ -90,7 +90,7 @@
     ctx.restore();
   }
 
-  /** Writes a chart's values at the pointer, or its newest ones, above it; and the marks near the pointer below all. */
+  /** Shows the values under the cursor (or the newest values) above a chart, and the marks near the cursor below all charts. */
   function showValues(plot, figure) {
     const index = plot.cursor.idx ?? plot.data[0].length - 1;
     figure.querySelectorAll("b").forEach((label, series) => {
@@ -113,7 +113,7 @@
       legend: { show: false },
       cursor: { y: false, drag: { x: false, y: false }, sync: { key: "charts" } },
       scales: {
-        x: { time: false, range: (_, first, last) => [Math.min(first, last - SHORTEST_SPAN), last] },
+        x: { time: false, range: (_, first, last) => [Math.min(first, last - MIN_SPAN_S), last] },
         y: { range: (_, __, highest) => [0, unit === "percent" ? 100 : Math.max(10, highest * 1.1)] },
       },
       axes: [
@@ -137,7 +137,7 @@
   function addToCharts(update) {
     for (const point of update.points) points.set(point.time, point);
     for (const mark of update.marks) marks.set(mark.run ?? `${mark.time} ${mark.text}`, mark);
-    const oldest = Math.max(...points.keys()) - LONGEST_SPAN;
+    const oldest = Math.max(...points.keys()) - MAX_SPAN_S;
     for (const entries of [points, marks]) entries.forEach((entry, key) => entry.time < oldest && entries.delete(key));
     const sorted = [...points.values()].sort((a, b) => a.time - b.time);
     for (const { plot, names, figure } of charts) {
@@ -181,7 +181,7 @@
       padding: [10, 28, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false, y: false } },
-      // A young topic fills the width, instead of a corner of the window.
+      // If the data cover less than the window, stretch them over the full width.
       scales: { x: { range: (_, first) => [Math.max(chart.now - chart.window, Math.min(first ?? 0, chart.now - 60)), chart.now] } },
       axes: [
         { ...axis, size: 32, gap: 11, space: 80, grid: { show: false }, values: (_, times, __, ___, step) => times.map((time) => formatTick(time, step)) },
@@ -254,7 +254,7 @@
 
   // Live parts
 
-  /** Fetches a part for which brokers must be asked, and again until it is there. */
+  /** Fetches a part of the page that needs broker requests, and retries until it has loaded. */
   async function loadPart(element) {
     for (;;) {
       const response = await fetch(`${element.dataset.source}${location.search}`).catch(() => null);
@@ -278,11 +278,11 @@
     lastOpened = Date.now();
     updates = new EventSource(`${page}.events${location.search}`);
     updates.onopen = async () => charts.length && addToCharts(await (await fetch(`chart-points${location.search}`)).json());
-    // The browser gives up only if the server refuses, as one does that was started again and wants a new token.
+    // EventSource stops reconnecting only if the server rejects the request, as a restarted server does, which needs a new token.
     updates.onerror = async () => updates.readyState === EventSource.CLOSED && (await fetch("chart-points")).status === 401 && location.reload();
     updates.addEventListener("parts", (event) => {
       morphParts(parseHtml(event.data).children);
-      // Forms that were rendered before the hosts answered have nothing to choose from.
+      // Forms that were rendered before the hosts responded have nothing to choose from.
       const hasEmptyForms = document.body.dataset.connected === "0" && document.querySelector("select, #value-charts");
       if (hasEmptyForms && byId("status").dataset.connected === "1") location.reload();
     });
@@ -292,11 +292,11 @@
     });
   }
 
-  /** Says whether the page is out of date, and replaces a silent stream: a dead host does not close it. */
-  function checkSilence() {
+  /** Shows whether the page is stale, and reopens a silent event stream: a dead host never closes the connection. */
+  function checkStaleness() {
     if (document.hidden || byId("status").dataset.connected === "0") lastUpdate = Date.now();
-    byId("offline").hidden = Date.now() - lastUpdate < SILENCE;
-    if (!byId("offline").hidden && Date.now() - lastOpened >= SILENCE) followUpdates();
+    byId("offline").hidden = Date.now() - lastUpdate < STALE_AFTER_MS;
+    if (!byId("offline").hidden && Date.now() - lastOpened >= STALE_AFTER_MS) followUpdates();
   }
 
   /** Reads the logs every three seconds, except while the tab is hidden or text is selected. */
@@ -310,7 +310,7 @@
     }
   }
 
-  /** Runs the search in the page's address, and shows its hits and how far it has read. */
+  /** Runs the search in the page's URL, and shows its hits and how far it has read. */
   function searchMessages() {
     const parameters = new URLSearchParams(location.search);
     const [rows, search] = [document.querySelector("#hits tbody"), new EventSource(`search${location.search}`)];
@@ -324,7 +324,7 @@
       const hits = [...report.querySelectorAll("tr")];
       if (parameters.has("follow")) rows.prepend(...hits.reverse());
       else rows.append(...hits);
-      while (rows.children.length > ROW_LIMIT) rows.lastElementChild.remove();
+      while (rows.children.length > MAX_ROWS) rows.lastElementChild.remove();
       byId("search-progress").replaceWith(report.firstElementChild);
       if (event.type === "end") stop();
     };
@@ -387,7 +387,7 @@
   document.querySelectorAll("[data-source]").forEach(loadPart);
   document.addEventListener("change", (event) => event.target.matches("#chart-form select") && event.target.form.submit());
   followUpdates();
-  setInterval(checkSilence, 1000);
+  setInterval(checkStaleness, 1000);
   if (byId("log-lines")) followLogs();
   if (byId("hits")) searchMessages();
   document.addEventListener("visibilitychange", followUpdates);

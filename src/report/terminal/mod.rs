@@ -1,7 +1,7 @@
-//! The live view: finished things scroll up as lines, what goes on is a few moving rows below them.
+//! The live view: finished work scrolls up as lines, and work in progress is redrawn below them.
 //!
-//! The only folder that knows `indicatif` (in `rows`). Lines are written while the rows are set
-//! aside, so that the two never mix.
+//! The only folder that knows `indicatif` (in `rows`). Lines are written while the rows are
+//! hidden, so that the two never mix.
 
 mod rows;
 
@@ -18,9 +18,9 @@ use super::event_formatter::{EventFormatter, OutputLayout};
 use super::{Output, Reporter, Verbosity, style};
 
 /// The time after which a wait that was not reported again counts as ended.
-const WAIT_OVER_MS: u64 = 15_000;
+const WAIT_EXPIRY_MS: u64 = 15_000;
 
-/// Shows a run on a terminal: finished things as lines, and what goes on as live rows below them.
+/// Shows a run on a terminal: finished work as lines, and work in progress as live rows below them.
 pub struct TerminalReporter {
     formatter: EventFormatter,
     output: Output,
@@ -103,7 +103,7 @@ impl TerminalReporter {
             }
             EventKind::HostFailed { host, .. } => self.rows.remove_row(&RowKey::Host(host.clone())),
             EventKind::WaveStarted { wave, .. } => {
-                // A row of its own, so that its clock begins with the wave.
+                // Recreate the status row, so that its elapsed time starts with the wave.
                 self.rows.remove_row(&RowKey::Status);
                 self.update_wave(wave);
             }
@@ -152,40 +152,40 @@ impl TerminalReporter {
     fn update_package(&self, package: &str, doing: &str, done: u64, total: Option<u64>) {
         self.rows.remove_row(&RowKey::Status);
         let key = RowKey::Package(package.to_owned());
-        let (look, size) = match total {
+        let (row_style, size) = match total {
             Some(total) => (RowStyle::Bytes(done, total), style::format_bytes(total)),
             None if done > 0 => (RowStyle::Spinner, style::format_bytes(done)),
             None => (RowStyle::Spinner, String::new()),
         };
-        self.set_row(key, look, package, &format!("{doing}  {size}"));
+        self.set_row(key, row_style, package, &format!("{doing}  {size}"));
     }
 
     /// Shows the progress of an upload in the host's row.
     fn update_transfer(&self, host: &HostName, what: &str, done: u64, total: u64) {
         let key = RowKey::Host(host.clone());
         let text = format!("{what}  {}", style::format_bytes(total));
-        let look = if done < total {
+        let row_style = if done < total {
             RowStyle::Bytes(done, total)
         } else {
             RowStyle::Spinner
         };
-        self.set_row(key, look, host.as_str(), &text);
+        self.set_row(key, row_style, host.as_str(), &text);
     }
 
     /// Shows in the status row how many batches of a wave have ended, and on how many hosts it has
     /// failed.
     fn update_wave(&self, wave: &str) {
-        let Some(sum) = self.formatter.progress().wave(wave) else {
+        let Some(progress) = self.formatter.progress().wave(wave) else {
             return;
         };
-        let failed = match sum.failed_host_count() {
+        let failed = match progress.failed_host_count() {
             0 => String::new(),
             failed => format!(", {failed} failed"),
         };
         let text = format!(
             "{}/{}{failed}",
-            sum.ended,
-            style::count_noun(sum.batches, "batch")
+            progress.ended,
+            style::count_noun(progress.batches, "batch")
         );
         self.set_row(RowKey::Status, RowStyle::Title, wave, &text);
     }
@@ -228,7 +228,7 @@ impl TerminalReporter {
 
     fn remove_old_waits(&mut self, now_ms: u64) {
         self.waits
-            .retain(|_, at| now_ms.saturating_sub(*at) <= WAIT_OVER_MS);
+            .retain(|_, at| now_ms.saturating_sub(*at) <= WAIT_EXPIRY_MS);
         let waits = &self.waits;
         self.rows
             .remove_rows_if(|key| matches!(key, RowKey::Waiting(..)) && !waits.contains_key(key));
@@ -265,7 +265,7 @@ impl Reporter for TerminalReporter {
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let lines = self.formatter.format_event(event);
         self.remove_old_waits(event.at_ms);
-        // Rows that are over go first, so that they never stand beside their own last line.
+        // Remove finished rows first, so that a row is never shown along with its final line.
         self.update_rows(event);
         if lines.is_empty() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The moving rows themselves: each in its place, redrawn from one thread.
+//! The live progress rows: kept in a fixed order, and animated by one thread.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,10 +13,10 @@ use sdtd_model::id::HostName;
 
 use crate::report::output::Output;
 
-/// The most host rows shown, to fit a small screen; the status row counts the other hosts too.
-const HOST_ROWS: usize = 12;
+/// The limit on host rows, to fit a small screen; the status row counts the other hosts too.
+const MAX_HOST_ROWS: usize = 12;
 /// How often spinners and clocks move.
-const TICK: Duration = Duration::from_millis(100);
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The key of a live row, which also orders the rows: the status, a package, a host, or a wait.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,7 +84,7 @@ impl ProgressRows {
         self.multi.suspend(write)
     }
 
-    /// Creates or updates a row. A new host gets none if [`HOST_ROWS`] are shown.
+    /// Creates or updates a row. A new host gets none if [`MAX_HOST_ROWS`] are shown.
     pub fn set_row(&self, key: RowKey, style: RowStyle, name: String, text: String) {
         let Some(bar) = self.find_or_add_bar(key) else {
             return;
@@ -92,7 +92,7 @@ impl ProgressRows {
         bar.set_prefix(name);
         match style {
             RowStyle::Bytes(done, total) => {
-                // A clock and a rate that begin with the transfer, not with the row.
+                // Reset the rate estimate when a new transfer begins in an existing row.
                 if bar.length() != Some(total) {
                     bar.set_length(total);
                     bar.set_style(self.bar_style(style));
@@ -116,7 +116,7 @@ impl ProgressRows {
         }
 
         let is_host = |key: &RowKey| matches!(key, RowKey::Host(_));
-        if is_host(&key) && bars.keys().filter(|key| is_host(key)).count() >= HOST_ROWS {
+        if is_host(&key) && bars.keys().filter(|key| is_host(key)).count() >= MAX_HOST_ROWS {
             return None;
         }
 
@@ -204,8 +204,8 @@ impl RowTicker {
         let bars = Arc::clone(bars);
         let (stop, stopped) = mpsc::channel();
         let thread = thread::spawn(move || {
-            while stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-                // Not held while drawing: drawing may wait for a question to be answered.
+            while stopped.recv_timeout(TICK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                // Release the lock before drawing, which may block while a prompt is open.
                 let now: Vec<_> = lock_bars(&bars).values().cloned().collect();
                 now.iter().for_each(ProgressBar::tick);
             }

@@ -1,4 +1,4 @@
-//! One recorded run, told in every way.
+//! Replays one recorded run through every reporter.
 
 mod recorded;
 
@@ -23,22 +23,22 @@ fn plain_lines() {
 }
 
 #[test]
-fn quiet_tells_failures_warnings_and_the_summary() {
+fn quiet_shows_only_failures_warnings_and_summary() {
     insta::assert_snapshot!("quiet", plain(Verbosity::Quiet));
 }
 
 #[test]
-fn verbose_tells_each_step() {
+fn verbose_shows_each_step() {
     insta::assert_snapshot!("verbose", plain(Verbosity::Verbose));
 }
 
 #[test]
-fn nothing_moves_or_glows_in_a_pipe() {
+fn piped_output_has_no_escape_sequences() {
     assert!(!plain(Verbosity::Verbose).contains('\x1b'));
 }
 
 #[test]
-fn json_reads_back() {
+fn json_events_round_trip() {
     let (out, seen) = Output::captured();
     replay(&recorded(), &mut JsonReporter::new(out)).expect("memory takes all");
     let text = seen.text();
@@ -48,7 +48,7 @@ fn json_reads_back() {
 }
 
 #[test]
-fn a_reason_to_wait_is_not_said_every_second() {
+fn repeated_wait_reason_is_rate_limited() {
     let (out, seen) = Output::captured();
     let mut plain = PlainReporter::new(out, Verbosity::Normal);
     for at_ms in (0..61_000).step_by(1000) {
@@ -63,7 +63,7 @@ fn a_reason_to_wait_is_not_said_every_second() {
 }
 
 #[test]
-fn a_log_shows_the_run_again() {
+fn run_log_replays_the_same_output() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = RunLog::new(dir.path(), SecretMask::default());
     replay(&recorded(), &mut log).expect("the disk takes it");
@@ -87,7 +87,7 @@ fn a_log_shows_the_run_again() {
 }
 
 #[test]
-fn a_torn_last_line_is_left_out_and_a_bad_one_named() {
+fn truncated_last_line_is_skipped_and_invalid_line_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = RunLog::new(dir.path(), SecretMask::default());
     replay(&recorded(), &mut log).expect("the disk takes it");
@@ -136,7 +136,7 @@ fn secrets_reach_neither_screen_nor_disk() {
 }
 
 #[test]
-fn a_full_disk_ends_a_log_and_not_the_run() {
+fn failing_reporter_is_dropped_and_the_run_continues() {
     struct Full;
     impl Reporter for Full {
         fn on_event(&mut self, _: &Event) -> io::Result<()> {
@@ -158,10 +158,10 @@ fn a_full_disk_ends_a_log_and_not_the_run() {
     assert!(seen.text().contains("next: sdtd deploy shelf.yaml"));
 }
 
-/// Lines onto the same screen as the rows.
-struct Typing(indicatif::InMemoryTerm);
+/// Writes lines to the same in-memory terminal that shows the progress rows.
+struct TerminalWriter(indicatif::InMemoryTerm);
 
-impl Write for Typing {
+impl Write for TerminalWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         use indicatif::TermLike;
         let text = String::from_utf8_lossy(bytes);
@@ -175,9 +175,9 @@ impl Write for Typing {
 }
 
 #[test]
-fn the_screen_shows_what_goes_on_below_what_is_over() {
+fn terminal_shows_live_rows_below_finished_lines() {
     let term = indicatif::InMemoryTerm::new(60, 100);
-    let out = Output::to_writer(Typing(term.clone()), anstream::ColorChoice::Never);
+    let out = Output::to_writer(TerminalWriter(term.clone()), anstream::ColorChoice::Never);
     let mut terminal = TerminalReporter::in_memory(term.clone(), out, Verbosity::Normal);
     let mut screens = Vec::new();
     for event in recorded() {
@@ -186,7 +186,7 @@ fn the_screen_shows_what_goes_on_below_what_is_over() {
             screens.push(format!(
                 "--- {} ms\n{}",
                 event.at_ms,
-                steady(&term.contents())
+                normalize_timing(&term.contents())
             ));
         }
     }
@@ -195,12 +195,12 @@ fn the_screen_shows_what_goes_on_below_what_is_over() {
 }
 
 #[test]
-fn the_progress_row_of_a_backup_ends_with_the_step_of_its_service_or_instance() {
+fn backup_progress_row_is_removed_when_its_store_is_saved() {
     use sdtd_model::event::{EventKind, Outcome};
 
     for store in ["shop", "shop.app@pi1"] {
         let term = indicatif::InMemoryTerm::new(60, 100);
-        let out = Output::to_writer(Typing(term.clone()), anstream::ColorChoice::Never);
+        let out = Output::to_writer(TerminalWriter(term.clone()), anstream::ColorChoice::Never);
         let mut terminal = TerminalReporter::in_memory(term.clone(), out, Verbosity::Normal);
         let mut event = recorded().remove(0);
 
@@ -221,8 +221,8 @@ fn the_progress_row_of_a_backup_ends_with_the_step_of_its_service_or_instance() 
     }
 }
 
-/// The screen with what depends on this machine's speed taken out: rates, clocks, spinners.
-fn steady(screen: &str) -> String {
+/// Replaces the timing-dependent parts of a screen with fixed text: rates, clocks and spinners.
+fn normalize_timing(screen: &str) -> String {
     let fixes = [
         (r"(%) +[0-9.]+ [A-Za-z]+/s  ", "$1  (rate)  "),
         (r" [ 0-9]{3}[0-9]s  ", "   0s  "),

@@ -1,4 +1,4 @@
-//! A run with a bit of everything: work done and held, a wait, a failure, an unreachable host.
+//! A fixture run with changed and unchanged steps, a wait, a failure and an unreachable host.
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{
@@ -50,7 +50,7 @@ fn transfer(done: u64) -> EventKind {
     }
 }
 
-/// A wait that is told again and again.
+/// A `Waiting` event, which tests emit repeatedly.
 pub(super) fn waiting() -> EventKind {
     let (who, why) = ("db.node@pi2".to_owned(), "2 of 3 members answer".to_owned());
     EventKind::Waiting {
@@ -278,7 +278,7 @@ fn closing() -> Vec<(u64, EventKind)> {
     ]
 }
 
-/// All of it.
+/// Returns all events of the fixture run.
 pub(super) fn recorded() -> Vec<Event> {
     let all = opening().into_iter().chain(applying()).chain(closing());
     all.map(|(at_ms, kind)| Event {

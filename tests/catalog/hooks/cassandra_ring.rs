@@ -4,8 +4,8 @@ use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 
-/// Stands in for `perl`, which runs `cql.pl`. The servers in `$UP` answer; those in `$RING` are
-/// members until the file `left` exists.
+/// Stands in for `perl`, which runs `cql.pl`. The servers in `$UP` respond. The servers in `$RING`
+/// are ring members until the file `left` exists.
 const PERL: &str = r#"
 hosts=$2 statement=$4
 for host in $hosts; do
@@ -45,7 +45,7 @@ fn set_up_server(shell: &Shell, own: &str, [peers, up, ring]: [&str; 3]) -> Hook
 }
 
 #[test]
-fn a_keyspace_is_named_if_the_lost_servers_can_have_all_its_replicas() {
+fn a_keyspace_is_reported_if_the_lost_servers_may_hold_all_its_replicas() {
     for shell in installed_shells() {
         for (lost, named) in [("", ""), ("a b", ""), ("a b c", "@sole velib")] {
             let host =
@@ -63,8 +63,8 @@ fn a_keyspace_is_named_if_the_lost_servers_can_have_all_its_replicas() {
 
 #[test]
 fn a_server_streams_its_data_unless_it_starts_a_new_cluster() {
-    // Columns: the case, whether other servers have data, this server, [its peers, those that
-    // answer, the ring's members], and the marker file that the hook leaves.
+    // Columns: the case, whether other servers have data, this server, [its peers, the peers
+    // that respond, the ring's members], and the marker file that the hook leaves.
     let cases = [
         ("a new cluster", "", "2", ["1 3", "", ""], None),
         ("it joins", "1", "4", ["1 2 3", "1 2 3", "1 2 3"], Some("")),

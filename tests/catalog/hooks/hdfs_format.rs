@@ -79,14 +79,15 @@ fn formatting_fails_unless_it_leaves_a_complete_image() {
     }
 }
 
-/// Sets up a JournalNode with two NameNodes, of which only `responder` answers.
+/// Sets up a JournalNode with two NameNodes, of which only `responder` is reachable.
 fn set_up_journalnode(shell: &Shell, responder: &str) -> HookHost {
     let host = HookHost::new(shell);
     let version = "namespaceID=7\\nblockpoolID=BP\\nclusterID=cid\\nstorageType=NAME_NODE\\n";
     let text = format!(
-        "JOURNAL=c\nDATA=$SDTD_CONFIG/data\nTOLD=$SDTD_CONFIG/told\nNAMES='nn1 nn2'\n\
-         told_by_others_than() {{\n  [ \"$1\" = {responder} ] || return 1\n  mkdir -p \"$TOLD/current\"\n  \
-         printf '{version}' >\"$TOLD/current/VERSION\"\n}}\n"
+        "JOURNAL=c\nDATA=$SDTD_CONFIG/data\nSCRATCH_DIR=$SDTD_CONFIG/told\nNAMES='nn1 nn2'\n\
+         bootstrap_standby_as() {{\n  [ \"$1\" = {responder} ] || return 1\n  \
+         mkdir -p \"$SCRATCH_DIR/current\"\n  \
+         printf '{version}' >\"$SCRATCH_DIR/current/VERSION\"\n}}\n"
     );
     host.write("config/journalnode/refill.sh", &text);
     host

@@ -31,7 +31,7 @@ fn znodes_are_protected_only_in_the_phase_closed() {
 #[test]
 fn recently_refused_clients_are_reported() {
     let failed = "INFO [SocketServer] Failed authentication with";
-    // The year of a log line, its text, and the hook's answer.
+    // The year of a log line, its text, and the hook's expected output.
     let cases = [
         (2999, format!("{failed} /10.0.0.7 (channelId=x) (invalid credentials)"), "10.0.0.7 has a wrong name or password"),
         (2000, format!("{failed} /10.0.0.7 (channelId=x) (invalid credentials)"), ""),
@@ -53,13 +53,13 @@ fn recently_refused_clients_are_reported() {
                 "var/log/kafka/broker.log",
                 &format!("[{year}-01-01 00:00:00,000] {line}\n"),
             );
-            let (code, answer) = host.run("kafka/hooks/refused-clients.sh");
+            let (code, printed) = host.run("kafka/hooks/refused-clients.sh");
             assert_eq!(
                 code,
                 Some((!expected.is_empty()).into()),
                 "{shell:?}: {line}"
             );
-            assert!(answer.starts_with(expected), "{answer}");
+            assert!(printed.starts_with(expected), "{printed}");
         }
     }
 }

@@ -13,7 +13,7 @@ const DATABASES: &str = "  haproxy: {}
       blog:
 ";
 
-/// Each job fails, and the deploy with it, unless its driver finds the rows of the first SQL file.
+/// Each job fails, and the deploy with it, unless its driver finds the rows of the `init` file.
 const APPS: &str = r#"  django:
     from: python
     python: requirements.lock
@@ -86,7 +86,7 @@ pub fn databases_and_kafka_streams_work_with_security(lab: &mut Lab) {
     let rest = rest.replace("services:\n", &format!("services:\n{DATABASES}"));
     write_inventory(cli, &format!("{rest}{APPS}"));
 
-    // A first file that fails leaves no database, so the corrected one is run.
+    // A failed `init` file leaves no database behind, so the next deploy runs the corrected file.
     cli.write("schema.sql", &format!("{SCHEMA}select wrong;\n"));
     try_shell(cli, "sdtd deploy --yes")
         .assert_code(1)
@@ -105,7 +105,7 @@ pub fn databases_and_kafka_streams_work_with_security(lab: &mut Lab) {
     wait_for_output(cli, counts, "kafka=2");
     wait_for_output(cli, "sdtd logs --only report", "02:30 JST");
 
-    // The count goes on from the inner topics, which the app has created itself.
+    // The count resumes from the internal topics that Kafka Streams has created.
     shell(
         cli,
         "sdtd restart --only wordcount --yes; sdtd produce lines Kafka",

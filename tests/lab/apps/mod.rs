@@ -1,4 +1,4 @@
-//! Apps as other people write them, and the clients that they bring.
+//! Typical third-party apps, and the client libraries that they use.
 
 pub mod clients;
 pub mod routes;

@@ -1,4 +1,4 @@
-//! Routes: names, certificates, forwarded headers, sticky clients, and updates that nobody notices.
+//! Routes: virtual hosts, certificates, forwarded headers, sticky sessions, zero-downtime updates.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -41,7 +41,8 @@ apps:
   site: { from: site, static: true, fallback: index.html, port: 8090, route: {} }
 "#;
 
-/// The tool finds its library only from its true place, not from `.bin`.
+/// Creates an npm tool that finds its library only if `.bin/serve` stays a symlink to its real
+/// path.
 const NODE_MODULES: &str = r#"cd shop
 echo '{ "scripts": { "start": "serve" } }' >package.json
 mkdir -p node_modules/.bin node_modules/serve/bin
@@ -87,17 +88,17 @@ pub fn routes_behave_like_a_reverse_proxy(lab: &mut Lab) {
     assert_eq!(deploy_under_slow_posts(cli, 0, &[]), ["first", "second"]);
 
     write_settings(cli, "shop", "third", "other.test", "0.0.0.0");
-    let said = [
+    let messages = [
         "shop.app@pi",
         "`Host: shop.test` answers with status 400",
         "the earlier version runs again",
     ];
-    assert_eq!(deploy_under_slow_posts(cli, 1, &said), ["second"]);
+    assert_eq!(deploy_under_slow_posts(cli, 1, &messages), ["second"]);
 
-    // Only the load balancers can tell that this one is of no use.
+    // This version listens only on loopback, which only the load balancers can detect.
     write_settings(cli, "shop", "fourth", "shop.test", "127.0.0.1");
-    let said = ["sends it no requests", "the earlier version runs again"];
-    assert_eq!(deploy_under_slow_posts(cli, 1, &said), ["second"]);
+    let messages = ["sends it no requests", "the earlier version runs again"];
+    assert_eq!(deploy_under_slow_posts(cli, 1, &messages), ["second"]);
 
     write_settings(cli, "shop", "second", "shop.test", "0.0.0.0");
     cli.write(
@@ -122,11 +123,11 @@ fn curl(arguments: &str) -> String {
 fn assert_forwarded_headers(cli: &Cli) {
     let forged =
         "-H 'X-Forwarded-Proto: https' -H 'X-Forwarded-For: 1.2.3.4' -H 'Forwarded: for=x'";
-    let answer = shell(
+    let response = shell(
         cli,
         &curl(&format!("{forged} -H 'Host: shop.test' http://10.77.0.1/")),
     );
-    let seen: Value = serde_json::from_str(&answer).unwrap();
+    let seen: Value = serde_json::from_str(&response).unwrap();
     assert_eq!(seen["x-forwarded-proto"], "http");
     assert_eq!(seen["x-forwarded-host"], "shop.test");
     assert!(
@@ -153,14 +154,15 @@ fn assert_static_site(cli: &Cli) {
     );
 }
 
-/// A client without cookies stays with one instance, whichever load balancer it asks.
+/// A client without cookies stays with one instance, whichever load balancer it connects to.
 fn assert_sticky_clients(cli: &Cli) {
     let instances = |name: &str| {
         let requests = ["10.77.0.1", "10.77.0.2"].repeat(6).into_iter();
-        BTreeSet::from_iter(requests.map(|address| {
-            let answer = shell(cli, &curl(&format!("-H 'Host: {name}' http://{address}/")));
-            serde_json::from_str::<Value>(&answer).unwrap()["instance"].to_string()
-        }))
+        let instances = requests.map(|address| {
+            let response = shell(cli, &curl(&format!("-H 'Host: {name}' http://{address}/")));
+            serde_json::from_str::<Value>(&response).unwrap()["instance"].to_string()
+        });
+        instances.collect::<BTreeSet<_>>()
     };
     assert_eq!(instances("chat.test").len(), 1);
     assert_eq!(instances("shop.test").len(), 2);
@@ -177,14 +179,14 @@ fn assert_web_socket() {
     let mut lines = BufReader::new(stream.try_clone().unwrap())
         .lines()
         .map(Result::unwrap);
-    let head = Vec::from_iter(lines.by_ref().take_while(|line| !line.is_empty()));
+    let head: Vec<_> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
     assert!(head[0].contains(" 101 "), "{head:?}");
     stream.write_all(b"echo\n").unwrap();
     assert_eq!(lines.next().unwrap(), "echo");
 }
 
-/// Deploys while four requests of 3 s begin each second. Returns their distinct answers.
-fn deploy_under_slow_posts(cli: &Cli, code: i32, said: &[&str]) -> Vec<String> {
+/// Deploys while four requests of 3 s begin each second. Returns the distinct responses.
+fn deploy_under_slow_posts(cli: &Cli, code: i32, messages: &[&str]) -> Vec<String> {
     let mut deploy = RunningCommand::start(&mut cli.sdtd(&["deploy", "--yes"]));
     let mut posts = Vec::new();
     while !deploy.has_exited() {
@@ -196,10 +198,10 @@ fn deploy_under_slow_posts(cli: &Cli, code: i32, said: &[&str]) -> Vec<String> {
         posts.push(std::thread::spawn(move || post.output().unwrap().stdout));
         std::thread::sleep(Duration::from_millis(250));
     }
-    deploy.wait(10).assert_code(code).assert_contains(said);
+    deploy.wait(10).assert_code(code).assert_contains(messages);
 
     report_progress(&format!("{} slow requests during a deploy", posts.len()));
-    let answers = posts.into_iter().map(|post| post.join().unwrap());
-    let answers = answers.map(|answer| String::from_utf8_lossy(&answer).trim().to_owned());
-    Vec::from_iter(BTreeSet::from_iter(answers))
+    let responses = posts.into_iter().map(|post| post.join().unwrap());
+    let responses = responses.map(|body| String::from_utf8_lossy(&body).trim().to_owned());
+    responses.collect::<BTreeSet<_>>().into_iter().collect()
 }

@@ -1,4 +1,4 @@
-//! APIs that fail and connectors that are wrong, beside one that works.
+//! Failing HTTP APIs and misconfigured connectors, beside a connector that works.
 
 use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 use crate::support::dashboard::send_request;
@@ -32,7 +32,7 @@ const FAILING: &str = r#"
   no-unit: { class: HttpSource, config: { url: "http://10.77.0.3:8100/", interval: 5, topic: answers } }
 "#;
 
-pub fn each_fault_is_named_and_the_rest_keeps_running(lab: &mut Lab) {
+pub fn each_failure_is_reported_and_other_connectors_keep_running(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     std::fs::create_dir(cli.path("api")).unwrap();
@@ -67,7 +67,7 @@ pub fn each_fault_is_named_and_the_rest_keeps_running(lab: &mut Lab) {
     for text in [deploy.combined(), status.combined(), stored.stdout, logs] {
         assert!(!text.contains(WRONG_KEY), "{text}");
     }
-    assert_port_is_closed_to_strangers();
+    assert_rest_api_requires_authentication();
 
     let working = Inventory::new().with_services(WORKING);
     let inventory = cli.write_inventory(&working.replace("${API_KEY}", "the-right-key"));
@@ -79,7 +79,7 @@ pub fn each_fault_is_named_and_the_rest_keeps_running(lab: &mut Lab) {
     cli.run(&["consume", "answers", "--format", "json"])
         .assert_contains(&[r#""key":"2""#, "12345678901234567890.10", "the large one"]);
 
-    // A wrong change leaves the connector as it was.
+    // An invalid configuration leaves the connector unchanged.
     let text = std::fs::read_to_string(&inventory).unwrap();
     cli.write_inventory(&text.replace("interval: 1s", "interval: soon"));
     cli.deploy(&inventory)
@@ -89,11 +89,11 @@ pub fn each_fault_is_named_and_the_rest_keeps_running(lab: &mut Lab) {
 }
 
 fn run_with_key(cli: &Cli, key: &str, line: &str) -> CommandOutput {
-    let mut command = cli.sdtd(&Vec::from_iter(line.split(' ')));
+    let mut command = cli.sdtd(&line.split(' ').collect::<Vec<_>>());
     run_with_timeout(command.env("API_KEY", key), 900)
 }
 
-fn assert_port_is_closed_to_strangers() {
+fn assert_rest_api_requires_authentication() {
     let worker = format!("{}:8083", address("pi2"));
     for line in [
         "GET /connectors",
@@ -106,8 +106,8 @@ fn assert_port_is_closed_to_strangers() {
         assert!(matches!(status, 400 | 401), "{line}: {status}");
     }
 
-    // Workers send this one without the password, but with a signature.
+    // Workers authenticate this request with a signature instead of the password.
     let json = ["Content-Type: application/json"];
-    let answer = send_request(&worker, "POST /connectors/good/tasks", &json, "[{}]");
-    assert_eq!(answer.status, 400, "{}", answer.text());
+    let response = send_request(&worker, "POST /connectors/good/tasks", &json, "[{}]");
+    assert_eq!(response.status, 400, "{}", response.text());
 }

@@ -9,11 +9,11 @@ use crate::support::harness::report_progress;
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{Lab, address};
 
-use super::{fetch_status, find_primary, psql_command, wait_for_answer, wait_for_connector};
+use super::{fetch_status, find_primary, psql_command, wait_for_connector, wait_for_query_result};
 
 const HOSTS: [&str; 3] = ["pi1", "pi2", "pi3"];
 /// The messages that are written during each event.
-const BATCH: usize = 25_000;
+const MESSAGES_PER_EVENT: usize = 25_000;
 const SERVICES: &str = "
 services:
   zookeeper: { servers: [pi1, pi2, pi3] }
@@ -25,7 +25,7 @@ connectors:
   store: { class: PostgresSink, config: { topics: numbers, table: numbers, column.n: integer, tasks.max: 3 } }
 ";
 
-/// A deployed cluster, and how many messages it has got.
+/// A deployed cluster, and the number of messages produced so far.
 struct Pipeline {
     cli: Cli,
     written: usize,
@@ -43,7 +43,7 @@ pub fn a_table_gets_each_message_once(lab: &mut Lab) {
         pipeline.kill_worker(lab, is_leader);
     }
     pipeline.write_during(lab, "a broker is killed", |lab, _| {
-        kill_for_good(lab, "pi2", "kafka-node");
+        kill_and_stop_unit(lab, "pi2", "kafka-node");
     });
     lab.on("pi2", "systemctl start kafka-node");
     pipeline.kill_primary_during_write(lab);
@@ -54,7 +54,8 @@ pub fn a_table_gets_each_message_once(lab: &mut Lab) {
         "scale --connect-workers 4 --on pi4 --yes",
     ] {
         pipeline.write_during(lab, line, |_, cli| {
-            cli.run(&Vec::from_iter(line.split(' '))).assert_success();
+            cli.run(&line.split(' ').collect::<Vec<_>>())
+                .assert_success();
         });
     }
     pipeline.write_during(lab, "two workers leave", |_, cli| {
@@ -75,7 +76,7 @@ impl Pipeline {
     /// Runs an event while messages are written, and waits until the table has each of them once.
     fn write_during(&mut self, lab: &mut Lab, what: &str, event: impl FnOnce(&mut Lab, &Cli)) {
         let first = self.written;
-        self.written += BATCH;
+        self.written += MESSAGES_PER_EVENT;
         let script = format!(
             "for n in $(seq {first} 100 {}); do seq -f '{{\"n\":%.0f}}' $n $((n + 99)); sleep 0.08; done | \
              kcat -P -E -b 10.77.0.2,10.77.0.3 -t numbers -X enable.idempotence=true \
@@ -84,20 +85,20 @@ impl Pipeline {
         );
         let writer = RunningCommand::start(&mut self.cli.shell(&script));
         let has_begun = format!("select count(*) > {first} from numbers");
-        wait_for_answer(lab, &self.wait_for_primary(), &has_begun, "t");
+        wait_for_query_result(lab, &self.wait_for_primary(), &has_begun, "t");
 
         let began = Instant::now();
         event(lab, &self.cli);
         writer.wait(300).assert_success();
         let counts = "select count(*), count(distinct n), max(n) + 1 from numbers";
         let expected = format!("{0}|{0}|{0}", self.written);
-        wait_for_answer(lab, &self.wait_for_primary(), counts, &expected);
+        wait_for_query_result(lab, &self.wait_for_primary(), counts, &expected);
         let took = began.elapsed();
         report_progress(&format!("connect: {what}: all rows after {took:.1?}"));
     }
 
     fn kill_worker(&mut self, lab: &mut Lab, is_leader: bool) {
-        // Only then does the worker that dies have a task.
+        // Wait until each worker has a task, so that the killed worker's task has to move.
         wait_for_connector(&self.cli, "store", |row| {
             row["state"] == "running" && row["hosts"].as_array().unwrap().len() == 3
         });
@@ -110,7 +111,7 @@ impl Pipeline {
         let role = if is_leader { "leader" } else { "follower" };
         self.write_during(lab, &format!("the {role} is killed"), |lab, cli| {
             let began = Instant::now();
-            kill_for_good(lab, host, "connect-worker");
+            kill_and_stop_unit(lab, host, "connect-worker");
             wait_for_connector(cli, "store", |row| row["working_tasks"] == 3);
             let took = began.elapsed();
             report_progress(&format!(
@@ -120,9 +121,9 @@ impl Pipeline {
         lab.on(host, "systemctl start connect-worker");
     }
 
-    /// A lock holds an insert in the server until that dies.
+    /// Kills the primary while an insert is in flight, which a table lock keeps blocked.
     fn kill_primary_during_write(&mut self, lab: &mut Lab) {
-        // This waits for a synchronous standby, since only that can take over.
+        // `verify` waits for a synchronous standby, since no other standby can be promoted.
         self.cli.run(&["verify"]).assert_success();
         let primary = self.wait_for_primary();
         self.write_during(lab, "the primary is killed", |lab, _| {
@@ -131,8 +132,8 @@ impl Pipeline {
             lab.on(&primary, &format!("systemd-run --quiet --collect {lock}"));
             let waiting = "select count(*) > 0 from pg_stat_activity \
                            where wait_event_type = 'Lock' and query like 'insert%'";
-            wait_for_answer(lab, &primary, waiting, "t");
-            kill_for_good(lab, &primary, "postgresql-server");
+            wait_for_query_result(lab, &primary, waiting, "t");
+            kill_and_stop_unit(lab, &primary, "postgresql-server");
         });
         assert_ne!(self.wait_for_primary(), primary);
         lab.on(&primary, "systemctl start postgresql-server");
@@ -148,12 +149,13 @@ impl Pipeline {
 }
 
 /// Kills all processes of a unit, and keeps systemd from starting it again.
-fn kill_for_good(lab: &Lab, host: &str, unit: &str) {
+fn kill_and_stop_unit(lab: &Lab, host: &str, unit: &str) {
     let script = format!("systemctl kill -s KILL {unit}; systemctl stop {unit}");
     lab.on(host, &script);
 }
 
-/// The table is filled again from its topic, after the loss and after the restore of an older backup.
+/// The sink refills its table from the topic, after the database is lost and after an older backup
+/// is restored.
 pub fn the_only_database_is_lost_and_restored(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
@@ -169,14 +171,14 @@ connectors:
     let text = Inventory::new().with_services(services);
     let inventory = cli.write_inventory(&text.replace("memory: 1G", "memory: 2G"));
     cli.deploy(&inventory).assert_success();
-    let run = |line: &str| cli.run(&Vec::from_iter(line.split(' ')));
+    let run = |line: &str| cli.run(&line.split(' ').collect::<Vec<_>>());
     let count = "select count(*) from raw.numbers";
 
     run("produce numbers --sample clicks --count 100").assert_success();
-    wait_for_answer(lab, "pi2", count, "100");
+    wait_for_query_result(lab, "pi2", count, "100");
     run("backup --only postgresql --to backups").assert_success();
     run("produce numbers --sample clicks --count 50").assert_success();
-    wait_for_answer(lab, "pi2", count, "150");
+    wait_for_query_result(lab, "pi2", count, "150");
 
     lab.run(&["kill", "pi2"]);
     wait_for_connector(&cli, "store", |row| row["state"] == "retrying");
@@ -184,8 +186,8 @@ connectors:
         .assert_code(6)
         .assert_contains(&["pi2 had the only copy", "--accept-loss postgresql"]);
     run("replace pi2 --with pi3 --accept-loss postgresql --yes").assert_success();
-    wait_for_answer(lab, "pi3", count, "150");
+    wait_for_query_result(lab, "pi3", count, "150");
 
     run("restore --only postgresql --from backups --replace --yes").assert_success();
-    wait_for_answer(lab, "pi3", count, "150");
+    wait_for_query_result(lab, "pi3", count, "150");
 }

@@ -11,7 +11,7 @@ use crate::support::cli::Cli;
 use crate::support::dashboard::wait_for;
 use crate::support::lab::Lab;
 
-/// Returns the answer of `sdtd status`.
+/// Returns the output of `sdtd status --json`.
 fn fetch_status(cli: &Cli) -> Value {
     serde_json::from_str(&cli.run(&["status", "--json"]).stdout).unwrap()
 }
@@ -33,16 +33,16 @@ pub(super) fn psql_command(sql: &str) -> String {
     format!("/opt/postgresql/bin/psql -h /var/lib/sdtd-postgresql/tmp -U postgres app -qAtc {sql}")
 }
 
-/// Waits until a query on a host answers with this text.
+/// Waits until a query on a host returns `expected`.
 #[track_caller]
-pub(super) fn wait_for_answer(lab: &Lab, host: &str, sql: &str, expected: &str) {
+pub(super) fn wait_for_query_result(lab: &Lab, host: &str, sql: &str, expected: &str) {
     wait_for(&format!("`{sql}` gives {expected}"), 240, || {
-        let answer = lab.try_on(host, &psql_command(sql)).combined();
-        (answer.trim() == expected).then_some(()).ok_or(answer)
+        let result = lab.try_on(host, &psql_command(sql)).combined();
+        (result.trim() == expected).then_some(()).ok_or(result)
     });
 }
 
-/// Returns the host of PostgreSQL's primary in the answer of `sdtd status`.
+/// Returns the host of PostgreSQL's primary in the output of `sdtd status --json`.
 fn find_primary(status: &Value) -> Option<String> {
     let mut instances = status["instances"].as_array()?.iter();
     let primary = instances.find(|row| row["role"] == "primary" && row["healthy"] == true)?;

@@ -1,4 +1,4 @@
-//! `examples/velib/no-code.yaml`, from the deploy to a moving chart in a browser.
+//! `examples/velib/no-code.yaml`, from the deploy to a live chart in a browser.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use crate::support::lab::inventory::adapt_to_lab;
 use crate::support::lab::{Lab, address};
 use crate::support::load::now;
 
-use super::{psql_command, wait_for_answer, wait_for_connector};
+use super::{psql_command, wait_for_connector, wait_for_query_result};
 
-pub fn an_api_ends_in_a_table_and_a_moving_chart(lab: &mut Lab) {
+pub fn http_source_feeds_a_table_and_a_live_chart(lab: &mut Lab) {
     let cli = Cli::new();
     let inventory = deploy_example(lab, &cli, "");
     check_pipeline(lab, &cli);
@@ -34,15 +34,15 @@ pub fn an_api_ends_in_a_table_and_a_moving_chart(lab: &mut Lab) {
         "select bool_or(time > to_timestamp({})) from stations",
         now() / 1000
     );
-    wait_for_answer(lab, "pi1", &newer, "t");
+    wait_for_query_result(lab, "pi1", &newer, "t");
     // Only the two bad messages lack a row.
     let gaps = "select max(kafka_offset) + 1 - count(*) from stations";
-    wait_for_answer(lab, "pi1", gaps, "2");
+    wait_for_query_result(lab, "pi1", gaps, "2");
 
     lab.on("pi1", &psql_command("drop table stations"));
-    wait_for_answer(lab, "pi1", gaps, "2");
+    wait_for_query_result(lab, "pi1", gaps, "2");
 
-    // A column that the rows do not fit leaves the connector as it was.
+    // A column type that does not match the rows leaves the connector unchanged.
     let text = std::fs::read_to_string(&inventory).unwrap();
     cli.write_inventory(&text.replace("column.name: text", "column.id: uuid from name"));
     cli.deploy(&inventory)
@@ -55,7 +55,7 @@ pub fn an_api_ends_in_a_table_and_a_moving_chart(lab: &mut Lab) {
     assert_eq!(lab.on("pi1", left), "");
 }
 
-pub fn an_api_ends_in_a_table_and_a_moving_chart_with_security(lab: &mut Lab) {
+pub fn http_source_feeds_a_table_and_a_live_chart_with_security(lab: &mut Lab) {
     let cli = Cli::new();
     deploy_example(lab, &cli, "security: on\n");
     check_pipeline(lab, &cli);
@@ -85,7 +85,7 @@ pub fn deploy_example(lab: &mut Lab, cli: &Cli, first_lines: &str) -> PathBuf {
 
 fn check_pipeline(lab: &Lab, cli: &Cli) {
     let stations = "select count(distinct key), count(distinct name) from stations";
-    wait_for_answer(lab, "pi1", stations, "5|5");
+    wait_for_query_result(lab, "pi1", stations, "5|5");
 
     let mut browser = Browser::open("about:blank");
     browser.send_header(PASSWORD_HEADER);
@@ -109,7 +109,7 @@ fn check_pipeline(lab: &Lab, cli: &Cli) {
     browser.wait_for_text(".note", "that is no number: 1.", 30);
     wait_for_connector(cli, "store", |row| row["state"] == "rejecting");
     let dead_letters = cli.run(&["consume", "store-dead-letters"]).assert_success();
-    assert_eq!(Vec::from_iter(dead_letters.stdout.lines()), bad[2..]);
+    assert_eq!(dead_letters.stdout.lines().collect::<Vec<_>>(), bad[2..]);
 
     browser.visit("overview");
     browser.wait_for_text("main", "store-dead-letters", 30);
@@ -131,7 +131,7 @@ fn report_delay(lab: &Lab, cli: &Cli, browser: &mut Browser) {
     });
 
     let rows = "from stations where name = 'Probe'";
-    wait_for_answer(lab, "pi1", &format!("select count(*) {rows}"), "1");
+    wait_for_query_result(lab, "pi1", &format!("select count(*) {rows}"), "1");
     let sent = psql_command(&format!(
         "select (extract(epoch from time) * 1000)::bigint {rows}"
     ));

@@ -30,8 +30,8 @@ pub fn stop_writer(lab: &Lab, host: &str) -> String {
     lab.on(host, "tail -n 40 /tmp/rows.said")
 }
 
-/// Returns a region server's ZooKeeper session timeout: what it asks for, capped by ZooKeeper's
-/// maximum.
+/// Returns a region server's ZooKeeper session timeout: the requested value, capped by ZooKeeper's
+/// `maxSessionTimeout`.
 pub fn read_session_timeout(lab: &Lab) -> Duration {
     let number = |host: &str, script: &str| -> u64 { lab.on(host, script).trim().parse().unwrap() };
     let maximum = "sed -n 's/^maxSessionTimeout=//p' /etc/zookeeper/zoo.cfg";

@@ -62,14 +62,14 @@ pub fn assert_files_are_intact(lab: &Lab, host: &str) {
     }
 }
 
-/// Writes a file with the output of the command `from`. Without one, reads the file and compares
+/// Writes a file with the output of the command `from`. With `None`, reads the file and compares
 /// its checksum.
 fn write_or_check_file(lab: &Lab, host: &str, args: &str, from: Option<&str>) {
     let run = format!("sh /etc/hdfs/client/run.sh hdfs dfs {args}");
-    let sum = "seq 1 200000 | cksum";
+    let checksum = "seq 1 200000 | cksum";
     let script = match from {
         Some(command) => format!("{command} | {run}"),
-        None => format!("test \"$({run} | cksum)\" = \"$({sum})\""),
+        None => format!("test \"$({run} | cksum)\" = \"$({checksum})\""),
     };
     lab.on(host, &as_user("hdfs", &script));
 }

@@ -92,7 +92,7 @@ pub fn the_stack_survives_a_lost_host(lab: &mut Lab) {
     })
 }
 
-/// Runs a test on the existing stack, or on a new one. HDFS must not be formatted again by it.
+/// Runs a test on the existing stack, or on a new one. The test must not reformat HDFS.
 fn with_stack(lab: &mut Lab, part: impl FnOnce(&mut Lab, &Cli, &Path)) {
     let cli = Cli::new();
     if !lab.has_cluster(CLUSTER_NAME) {
@@ -116,7 +116,7 @@ fn with_stack(lab: &mut Lab, part: impl FnOnce(&mut Lab, &Cli, &Path)) {
     lab.mark_intact(CLUSTER_NAME);
 }
 
-/// Every metric that a descriptor defines is found in the real service's answer.
+/// Every metric that a descriptor defines is found in the real service's response.
 fn assert_all_metrics_are_found(cli: &Cli, path: &Path) {
     let top = cli.run(&["top", path_str(path), "--json"]).assert_success();
     let top: serde_json::Value = serde_json::from_str(&top.stdout).unwrap();
@@ -257,11 +257,13 @@ fn scale_under_load(lab: &Lab, cli: &Cli, path: &Path) {
         report_progress(&format!("stack: from {was} of each to {n} in {took:.1} s"));
         cli.assert_up_to_date(path);
 
-        let running = HOSTS.iter().filter(|host| {
-            let script = "systemctl is-active -q hbase-regionserver hdfs-datanode";
-            lab.try_on(host, script).code == Some(0)
-        });
-        assert_eq!(running.count().to_string(), n);
+        for unit in ["hbase-regionserver", "hdfs-datanode"] {
+            let script = format!("systemctl is-active -q {unit}");
+            let running = HOSTS
+                .iter()
+                .filter(|host| lab.try_on(host, &script).code == Some(0));
+            assert_eq!(running.count().to_string(), n, "{unit}");
+        }
     }
 
     let writer = stop_writer(lab, "pi1");

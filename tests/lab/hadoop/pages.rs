@@ -37,7 +37,7 @@ fn get(endpoint: &str, path: &str, cookie: &str) -> Option<String> {
     Some(response)
 }
 
-/// Checks that the other hosts answer every request in time after a host has died, both with a
+/// Checks that the other hosts serve every request in time after a host has died, both with a
 /// sticky cookie for the dead host and without one. Returns the longest wait.
 pub fn assert_pages_survive(others: &[&str], dead: &str) -> Duration {
     let cookie = format!("Cookie: sdtd-zeppelin-web={dead}\r\n");

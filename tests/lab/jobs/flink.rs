@@ -184,7 +184,7 @@ pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
         cluster.job_row()["state"] == "failed"
     });
 
-    // From now on only HDFS knows the job.
+    // After the JobManagers restart, the job's state is known only from HDFS.
     cluster
         .run("restart --only flink.jobmanager")
         .assert_success();

@@ -6,12 +6,12 @@ mod numbers;
 pub mod spark;
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str, run_with_timeout};
-use crate::support::harness::report_progress;
+use crate::support::harness::{self, report_progress};
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{HOSTS, Lab, address};
 use numbers::NumberStream;
@@ -57,7 +57,7 @@ impl JobCluster {
         command
     }
 
-    /// Runs a command of sdtd to its end.
+    /// Runs an sdtd command to completion.
     fn run(&self, line: &str) -> CommandOutput {
         run_with_timeout(&mut self.command(line), 1200)
     }
@@ -192,10 +192,6 @@ fn build_jar(cli: &Cli, source: &str, jars: &str) {
 }
 
 /// Waits up to five minutes for a condition.
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(300);
-    while !holds() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_secs(1));
-    }
+fn wait_until(what: &str, holds: impl FnMut() -> bool) {
+    harness::wait_until(what, 300, holds);
 }

@@ -100,8 +100,8 @@ impl NumberStream {
             .unwrap_or_default()
     }
 
-    /// Writes the remaining records at once, waits until none is missing, and returns how many
-    /// arrived twice.
+    /// Writes the remaining records at full speed, waits until none is missing, and returns the
+    /// number of duplicates.
     pub fn finish_and_count_duplicates(&self) -> usize {
         self.is_ending.store(true, Ordering::Relaxed);
         wait_until("no record is missing", || {

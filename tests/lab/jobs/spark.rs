@@ -116,7 +116,7 @@ pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
     report_duplicates(&cluster);
 }
 
-/// It reads a file of its folder by Spark, and its function notes where it runs.
+/// A job that reads a file of its project through Spark. Its UDF checks on which host it runs.
 const PROJECT_PY: &str = r#"import os, socket
 from pyspark.sql import SparkSession, functions as F
 from lib.marks import mark
@@ -138,7 +138,7 @@ def mark(number, version, driver):
 "#;
 
 /// Each worker has room for one process, so the executor is on another host than the driver. This
-/// takes Spark 3.5, since the local tests and the weather example take Spark 4.
+/// test uses Spark 3.5, since the local tests and the weather example cover Spark 4.
 pub fn a_project_with_pandas_runs_on_several_hosts(lab: &mut Lab) {
     let cli = Cli::new();
     cli.write("project/main.py", PROJECT_PY);
@@ -163,7 +163,7 @@ pub fn a_project_with_pandas_runs_on_several_hosts(lab: &mut Lab) {
     cluster.reject_edit("project/main.py", local_output, "its own disk", "v2");
     report_duplicates(&cluster);
 
-    // The event log has the job's settings, and ZooKeeper has what the master knows.
+    // The event log has the job's settings, and ZooKeeper has the master's state.
     let search = |text: &str| {
         lab.on(
             "pi3",

@@ -227,7 +227,7 @@ fn check_notebook(cli: &Cli) {
                 create table a.b (id int primary key); insert into a.b (id) values (6042)\"
             sdtd backup --to saved --only jupyter --only cassandra
             sdtd exec --only pi3 rm {file}; sdtd shell cassandra -- -e 'truncate a.b'
-            sdtd restore --from saved --replace --yes
+            sdtd restore --from saved --only jupyter --only cassandra --replace --yes
             sdtd exec --only pi3 grep -q 333334 {file}; sdtd shell cassandra -- -e 'select * from a.b' | grep 6042"
         ),
     );

@@ -1,4 +1,4 @@
-//! Files of sdtd and data of services are damaged, as a failing card does it.
+//! sdtd's files and the services' data are corrupted, as by a failing SD card.
 
 use crate::lab::custom_service::assert_nothing_left;
 use crate::support::cli::{Cli, run_with_timeout};
@@ -37,7 +37,7 @@ fn wait_for_crash_loop(cli: &Cli, instance: &str) -> String {
     })
 }
 
-pub fn damaged_files_are_named_and_healed(lab: &mut Lab) {
+pub fn damaged_files_are_reported_and_repaired(lab: &mut Lab) {
     lab.reset_hosts();
     let before: Vec<_> = BOARDS.iter().map(|host| lab.list_all_paths(host)).collect();
     let cli = Cli::new();
@@ -132,7 +132,7 @@ pub(super) fn rebuild(lab: &Lab, cli: &Cli, instance: &str, script: &str, log_li
     wait_until_healthy(cli);
 }
 
-pub fn a_crashing_instance_is_named_and_rebuilt(lab: &mut Lab) {
+pub fn a_crashing_instance_is_reported_and_reinitialized(lab: &mut Lab) {
     let cli = deploy(lab, &BOARDS, ZOOKEEPER);
     run_with_timeout(
         &mut cli.shell(&format!("seq 999 | sdtd produce {TOPIC}")),

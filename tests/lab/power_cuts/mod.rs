@@ -45,7 +45,7 @@ fn deploy(lab: &mut Lab, hosts: &[&str], services: &str) -> Cli {
     cli
 }
 
-/// Writes a file that nothing syncs on each host.
+/// Writes a canary on each host: a file that is never fsynced, so a real power cut must lose it.
 fn write_canaries(lab: &Lab, hosts: &[&str]) {
     for host in hosts {
         lab.on(
@@ -55,7 +55,7 @@ fn write_canaries(lab: &Lab, hosts: &[&str]) {
     }
 }
 
-/// Boots the hosts, and checks that the cut has cost each its canary.
+/// Boots the hosts, and checks that each has lost its canary in the power cut.
 fn boot_and_check_canaries(lab: &mut Lab, hosts: &[&str]) {
     lab.run(&[&["boot"], hosts].concat());
     for host in hosts {

@@ -1,4 +1,4 @@
-//! All hosts lose power at once, while clients on this machine write to them.
+//! All hosts lose power simultaneously, while clients on this machine write to them.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sdtd_model::format::shell::quote;
 
-use crate::lab::connect::{no_code, psql_command, wait_for_answer};
+use crate::lab::connect::{no_code, psql_command, wait_for_query_result};
 use crate::lab::hadoop::{hbase, hdfs};
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
 use crate::support::dashboard::{DashboardProcess, wait_for};
@@ -26,15 +26,15 @@ use super::{
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// How many lines a client must have printed before a cut; nearly each is an acknowledgement.
 const MIN_CLIENT_LINES: usize = 150;
-/// The setting of `docs/concepts/data-loss.md`.
+/// Flushes every message to disk: the setting of `docs/concepts/data-loss.md`.
 const DURABLE: &str = "brokers: 3, config: { log.flush.interval.messages: 1 }";
-/// Upstream's default, with which Linux decides when to write.
+/// Behaves like upstream's default, which leaves flushing to the kernel's writeback.
 const NEVER_FLUSHES: &str = "config: { log.flush.interval.ms: 3600000 }";
 /// A DataNode syncs a block and its checksums one after the other. After a cut between the two, it
-/// drops the last chunk of 512 bytes, with the acknowledged entries of HBase's log in it.
-const MAX_ROWS_OF_A_CHUNK: u64 = 6;
+/// drops the last chunk of 512 bytes, with the acknowledged entries of HBase's WAL in it.
+const MAX_ROWS_PER_CHUNK: u64 = 6;
 
-/// Runs a client that takes a line for each write, and cuts the power under it after `duration`.
+/// Runs a client that writes each line of its stdin, and cuts the hosts' power after `duration`.
 /// Returns what the client has printed; the hosts are still off.
 fn cut_under_client(
     lab: &mut Lab,
@@ -71,7 +71,7 @@ fn cut_under_client(
     printed
 }
 
-/// Cuts the power under kcat, and returns how many messages it had acknowledged, and how many of
+/// Cuts the power while kcat produces. Returns the number of acknowledged messages, and how many of
 /// those are lost.
 fn cut_under_kcat(lab: &mut Lab, cli: &Cli, hosts: &[&str], duration: Duration) -> (usize, usize) {
     let tag = format!("{:x}", fastrand::u32(..));
@@ -128,17 +128,18 @@ fn cut_ten_times(lab: &mut Lab, services: &str) {
     assert!(!status.contains("may have lost"), "{status}");
 }
 
-pub fn no_message_is_lost_with_the_setting_and_zookeeper(lab: &mut Lab) {
+pub fn flushing_every_message_loses_none_with_zookeeper(lab: &mut Lab) {
     cut_ten_times(lab, ZOOKEEPER);
 }
 
-pub fn no_message_is_lost_with_the_setting_and_kraft(lab: &mut Lab) {
+pub fn flushing_every_message_loses_none_with_kraft(lab: &mut Lab) {
     cut_ten_times(lab, KRAFT);
 }
 
-pub fn the_default_loses_a_few_seconds_and_says_so(lab: &mut Lab) {
+pub fn default_flush_interval_loses_a_few_seconds_and_status_warns(lab: &mut Lab) {
     let cli = deploy(lab, &BOARDS, ZOOKEEPER);
-    // Neither one host alone nor an orderly stop is worth a note.
+    // `status` must not warn after a cut of a single host, nor after a cut that follows a clean
+    // stop.
     lab.run(&["unplug", "pi2"]);
     lab.run(&["boot", "pi2"]);
     assert!(wait_until_healthy(&cli).contains("all is well"));
@@ -164,8 +165,8 @@ pub fn the_default_loses_a_few_seconds_and_says_so(lab: &mut Lab) {
 }
 
 /// A single broker with ZooKeeper keeps its leader epoch through a restart, so nothing in Kafka's
-/// protocol tells of the truncation.
-pub fn readers_go_back_when_a_log_has_lost_its_end(lab: &mut Lab) {
+/// protocol reveals the truncation.
+pub fn consumers_rewind_after_log_truncation(lab: &mut Lab) {
     let services =
         format!("zookeeper: {{ servers: 1 }}\n  kafka: {{ brokers: 1, {NEVER_FLUSHES} }}");
     let hosts = &BOARDS[..1];
@@ -193,7 +194,7 @@ pub fn readers_go_back_when_a_log_has_lost_its_end(lab: &mut Lab) {
             .ok_or_else(String::new)
     });
 
-    // The offsets survive, and the messages that they count do not.
+    // Sync only the committed offsets, so that they survive and point beyond the truncated log.
     lab.on(
         "pi1",
         "sync /var/lib/kafka/broker/__consumer_offsets-*/*.log",
@@ -286,7 +287,7 @@ pub fn postgresql_and_cassandra_lose_no_row(lab: &mut Lab) {
     let count = count_acknowledged(&printed);
     report_progress(&format!("PostgreSQL has acknowledged {count} commits"));
     let present = format!("select count(*) from numbers where n < {count}");
-    wait_for_answer(lab, find_primary(lab), &present, &count.to_string());
+    wait_for_query_result(lab, find_primary(lab), &present, &count.to_string());
     RowWriter::assert_stored(&rows, "all hosts lost power");
 
     let standby = BOARDS
@@ -301,13 +302,13 @@ pub fn postgresql_and_cassandra_lose_no_row(lab: &mut Lab) {
         control,
         "",
     );
-    wait_for_answer(lab, standby, &present, &count.to_string());
+    wait_for_query_result(lab, standby, &present, &count.to_string());
     let statistics = "zero $(find /var/lib/cassandra/server/data/system -name '*.db' -size +0)";
     rebuild(lab, &cli, "cassandra.server@pi2", statistics, "");
     RowWriter::assert_stored(&rows, "a server was rebuilt");
 }
 
-pub fn hdfs_keeps_closed_files_and_hbase_all_but_a_chunk(lab: &mut Lab) {
+pub fn hdfs_keeps_closed_files_and_hbase_loses_at_most_one_wal_chunk(lab: &mut Lab) {
     let services = "zookeeper: { servers: 3 }
   hdfs: { namenodes: 2, datanodes: 3 }
   hbase: { masters: 1, regionservers: 3 }";
@@ -333,7 +334,7 @@ pub fn hdfs_keeps_closed_files_and_hbase_all_but_a_chunk(lab: &mut Lab) {
     let mut words = summary.split(' ').skip_while(|word| *word != "lost");
     let lost: u64 = words.nth(1).unwrap().parse().unwrap();
     report_progress(&format!("HBase has lost {lost} of {count} rows"));
-    assert!(lost <= MAX_ROWS_OF_A_CHUNK);
+    assert!(lost <= MAX_ROWS_PER_CHUNK);
     let stored = lab.on("pi2", &hdfs("hdfs dfs -cat /numbers | cksum"));
     assert_eq!(stored, lab.on("pi2", &format!("{numbers} | cksum")));
 
@@ -379,7 +380,7 @@ pub fn the_bikes_example_has_a_row_for_every_message(lab: &mut Lab) {
              stations where kafka_offset = place and round(extract(epoch from time) * 1000) = ms)",
             messages.trim_end_matches(',')
         );
-        wait_for_answer(lab, "pi1", &missing, "0");
+        wait_for_query_result(lab, "pi1", &missing, "0");
         let reused = "select count(*) - count(distinct kafka_offset) from stations";
         let reused = lab.on("pi1", &psql_command(reused));
         let count = messages.matches('(').count();

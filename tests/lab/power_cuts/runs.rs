@@ -1,5 +1,5 @@
-//! The power is cut while sdtd changes a cluster. The same command then ends well, and `destroy`
-//! leaves nothing. `SDTD_SEED` chooses other moments.
+//! The power is cut while sdtd changes a cluster. Repeating the command then succeeds, and
+//! `destroy` leaves nothing. `SDTD_SEED` varies the times of the cuts.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const HOSTS: [&str; 4] = ["pi1", "pi2", "pi3", "pi4"];
 /// The seconds that a run may take to notice that its hosts have rebooted.
 const RUN_TIMEOUT: u64 = 600;
 
-/// A cluster on fresh hosts, with what those had before.
+/// A cluster on fresh hosts, with the paths that the hosts had before the deploy.
 struct Trial<'a> {
     lab: &'a mut Lab,
     cli: Cli,
@@ -63,7 +63,7 @@ impl<'a> Trial<'a> {
         self.cli.run(&command).assert_success();
     }
 
-    /// Cuts the power up to `max_ms` after the command's output has first had this text.
+    /// Cuts the power up to `max_ms` after `text` first appears in the command's output.
     fn cut_at_random(
         &mut self,
         command: &[&str],
@@ -98,13 +98,14 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// The first line of a run's changes, and the milliseconds that it takes from there on two cores.
+/// For each kind of run: the output that marks its first change, and how many milliseconds the rest
+/// of the run takes on two cores.
 const FIRST_DEPLOY: (&str, u64) = ("prepare hosts", 15_000);
 const ROLL: (&str, u64) = ("restart kafka", 15_000);
 const SCALING: (&str, u64) = ("Applying", 7_000);
 const RESTORE: (&str, u64) = ("Restoring", 3_000);
 
-pub fn a_first_deploy_continues_after_a_cut_of_all_hosts(lab: &mut Lab) {
+pub fn a_first_deploy_resumes_after_all_hosts_lose_power(lab: &mut Lab) {
     let mut trial = Trial::begin(lab, &BOARDS, ZOOKEEPER);
     trial.cut_at_random(&["deploy"], &BOARDS, FIRST_DEPLOY, &mut seeded_rng());
 
@@ -120,7 +121,7 @@ pub fn a_first_deploy_continues_after_a_cut_of_all_hosts(lab: &mut Lab) {
 }
 
 /// ZooKeeper writes its first snapshot without a sync, and then its epochs one by one.
-pub fn zookeeper_forms_its_ensemble_after_a_cut_of_its_first_start(lab: &mut Lab) {
+pub fn zookeeper_forms_its_ensemble_after_a_power_cut_at_first_start(lab: &mut Lab) {
     let cli = super::deploy(lab, &BOARDS, "zookeeper: { servers: 3 }");
     let leftovers = [
         ": >snapshot.0; printf 0 >currentEpoch",

@@ -1,4 +1,5 @@
-//! A cluster that starts closed: sdtd's commands, users, bad input, and the search for secrets.
+//! A cluster that requires authentication from its first deploy: sdtd's commands, users, bad input,
+//! and the search for leaked secrets.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -11,13 +12,13 @@ use super::programs::{
     ShopProgram, assert_kcat_is_refused, assert_printed_settings_work, run_kcat,
 };
 
-/// The password that the operator chooses. It has characters that each kind of client needs escaped.
+/// A password set by the operator, with characters that each client's configuration must escape.
 const GIVEN_PASSWORD: &str = r#"planted"=;$pass#word"#;
 /// The codes of a refused client, and of a login that the inventory does not list.
 const REFUSED: &str = "SDTD-SECURITY-07";
 const UNKNOWN_LOGIN: &str = "SDTD-SECURITY-08";
 
-pub fn only_users_get_in_and_no_secret_leaks(lab: &mut Lab) {
+pub fn only_authenticated_users_connect_and_no_secret_leaks(lab: &mut Lab) {
     let cluster = prepare_cluster(lab);
     let processes = ProcessWatch::start();
 
@@ -26,7 +27,7 @@ pub fn only_users_get_in_and_no_secret_leaks(lab: &mut Lab) {
         .assert_contains(&["SDTD-SECURITY-10"]);
     assert_printed_settings_work(&cluster, lab);
     assert_refusals_are_explained(&cluster);
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
     assert_no_leaks(&cluster, lab, processes);
 }
 
@@ -37,7 +38,7 @@ pub fn commands_work_and_a_password_is_rotated_under_load(lab: &mut Lab) {
 
     let mut program = ShopProgram::start(&cluster, &cluster.client_settings("shop", "python"));
     assert_commands_work(&cluster);
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
     cluster.run("bundle --out bundle.tar");
     assert_no_leaks(&cluster, lab, processes);
 
@@ -47,7 +48,8 @@ pub fn commands_work_and_a_password_is_rotated_under_load(lab: &mut Lab) {
     assert_eq!(lab.on("pi1", "find /etc -name '*.key.pem'"), "");
 }
 
-/// Writes an inventory with `security: on` and a secrets file, which is refused until it is private.
+/// Writes an inventory with `security: on` and a secrets file. sdtd rejects the secrets file
+/// until its mode is private.
 fn prepare_cluster(lab: &mut Lab) -> SecuredCluster {
     let services = "services: { kafka: { version: 4.1.1, controllers: 3, brokers: 3 } }";
     let keys = format!("security: on\ndrills: allowed\n{services}\n{USERS}");
@@ -61,7 +63,7 @@ fn prepare_cluster(lab: &mut Lab) -> SecuredCluster {
     cluster
 }
 
-/// A wrong password and a missing permission are named to the client, and in `status`.
+/// A wrong password and a missing permission are reported to the client, and in `status`.
 fn assert_refusals_are_explained(cluster: &SecuredCluster) {
     cluster.run("produce shop-notes hello --user shop");
     cluster

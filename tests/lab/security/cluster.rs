@@ -20,7 +20,7 @@ use crate::support::random::seeded_rng;
 
 /// The topic of the user `shop`, and one that it may not use.
 const TOPICS: &str = "topics:\n  shop-orders: { partitions: 3 }\n  salaries: { partitions: 1 }\n";
-/// Without Java's second compiler, the many restarts need a third less CPU time.
+/// Without the JVM's C2 compiler, the many restarts need a third less CPU time.
 const QUICK_BROKERS: &str = "kafka: { jvm: [-XX:TieredStopAtLevel=1], heap: 256M,";
 /// A user whose programs write and read, and one that may only read.
 pub const USERS: &str = "users:\n  shop: { read: [shop-*], write: [shop-*], groups: [shop-*] }\n  reports: { read: [shop-notes] }\n";
@@ -148,15 +148,18 @@ impl SecuredCluster {
         serde_json::from_str(&run_with_timeout(&mut stranger, 300).assert_success().stdout).unwrap()
     }
 
-    /// Checks that an unauthenticated client gets nothing from a port that sdtd does not call open.
-    pub fn assert_ports_as_promised(&self, lab: &Lab) {
+    /// Checks that an unauthenticated client gets no response, except on the ports that
+    /// `sdtd security status` lists as open.
+    pub fn assert_only_reported_ports_are_open(&self, lab: &Lab) {
         let status = self.run("security status --json").stdout;
         let status: Value = serde_json::from_str(&status).unwrap();
         // ZooKeeper's port is only open for its counters, unless other services need it.
         let exposures = status["open"].as_array().unwrap().iter();
         let promised: Vec<String> = exposures
-            .filter(|one| one["who"] != "hosts" && one["can"] != "read health counters")
-            .flat_map(|one| one["ports"].as_array().unwrap())
+            .filter(|exposure| {
+                exposure["who"] != "hosts" && exposure["can"] != "read health counters"
+            })
+            .flat_map(|exposure| exposure["ports"].as_array().unwrap())
             .map(|port| format!(":{port}"))
             .collect();
 

@@ -1,5 +1,5 @@
-//! The service `dashboard` while security is switched on: it sees what it needs, and its
-//! certificate can do no more.
+//! The service `dashboard` while security is switched on: its certificate has the ACLs that the
+//! pages need, and no others.
 
 use crate::support::cli::{CommandOutput, path_str};
 use crate::support::dashboard::{HostedDashboard, PASSWORD, wait_until_page_is_healthy};
@@ -8,8 +8,8 @@ use crate::support::lab::{Lab, address};
 use super::cluster::{SecuredCluster, USERS};
 use super::programs::run_kcat;
 
-/// Closes a running cluster with a dashboard, and then lets that read messages.
-pub fn the_dashboard_has_only_the_rights_that_it_needs(lab: &mut Lab) {
+/// Secures a running cluster with a dashboard, and then allows the dashboard to read messages.
+pub fn the_dashboard_has_least_privilege_acls(lab: &mut Lab) {
     let services = format!(
         "services:\n  kafka: {{ version: 4.1.1, controllers: [pi1], brokers: [pi2, pi3] }}\n  \
          haproxy: {{ on: [pi5] }}\n  dashboard: {{ password: {PASSWORD}, messages: false }}\n"
@@ -56,7 +56,7 @@ pub fn the_dashboard_has_only_the_rights_that_it_needs(lab: &mut Lab) {
     cluster.change("deploy");
     dashboard.wait_for_text("/message?topic=salaries&partition=0&offset=0", "top-secret");
     run_with_dashboard_key(&cluster, lab, write).assert_contains(&["Topic authorization failed"]);
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
     cluster.run("destroy");
 }
 

@@ -20,7 +20,7 @@ pub struct ProcessWatch {
 }
 
 impl ProcessWatch {
-    /// Starts to look, ten times a second.
+    /// Starts to poll `/proc` ten times a second.
     pub fn start() -> Self {
         let (stop, stopped) = channel();
         let thread = std::thread::spawn(move || {
@@ -36,14 +36,15 @@ impl ProcessWatch {
         Self { stop, thread }
     }
 
-    /// Stops looking, and returns a line for each process.
+    /// Stops polling, and returns the command line of each process seen.
     fn finish(self) -> Vec<u8> {
         drop(self.stop);
-        Vec::from_iter(self.thread.join().unwrap()).join(&b'\n')
+        let command_lines: Vec<_> = self.thread.join().unwrap().into_iter().collect();
+        command_lines.join(&b'\n')
     }
 }
 
-/// Returns the passwords, and for each key a line that is unlike that of any other key.
+/// Returns the passwords, and for each private key a PEM line that is unique to that key.
 fn list_secrets(cluster: &SecuredCluster, lab: &Lab) -> Vec<String> {
     let mut secrets = cluster.secrets().values_to_mask();
     for host in HOSTS {
@@ -95,7 +96,7 @@ pub fn assert_no_leaks(cluster: &SecuredCluster, lab: &Lab, processes: ProcessWa
             .stdout
             .lines()
         {
-            let is_allowed = match Vec::from_iter(line.split_whitespace())[..] {
+            let is_allowed = match line.split_whitespace().collect::<Vec<_>>()[..] {
                 ["Max", "core", "file", "size", soft, hard, _] => (soft, hard) == ("0", "0"),
                 [mode, path] => {
                     mode == "600"

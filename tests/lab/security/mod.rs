@@ -1,4 +1,4 @@
-//! TLS, logins and secrets on real services, tested with independent clients.
+//! TLS, authentication and secrets on real services, tested with independent clients.
 
 pub mod closed;
 mod cluster;

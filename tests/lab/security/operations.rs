@@ -13,7 +13,7 @@ const SERVICES: &str = "services:
   kafka: { version: 3.9.1, brokers: [pi1, pi2, pi3] }
 ";
 
-/// Runs `replace`, `migrate kraft` and `upgrade`; afterwards the cluster is still closed.
+/// Runs `replace`, `migrate kraft` and `upgrade`; afterwards authentication is still required.
 pub fn security_holds_through_replace_migrate_and_upgrade(lab: &mut Lab) {
     let cluster = SecuredCluster::new(lab, &format!("security: on\n{SERVICES}{USERS}"));
     for address in HOSTS.map(address) {
@@ -41,6 +41,6 @@ pub fn security_holds_through_replace_migrate_and_upgrade(lab: &mut Lab) {
     cluster.change("migrate kraft --finalize");
     cluster.change("upgrade kafka 4.1.1");
     program.finish();
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
     assert_no_leaks(&cluster, lab, processes);
 }

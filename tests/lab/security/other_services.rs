@@ -44,7 +44,7 @@ pub fn postgresql_cassandra_and_haproxy_get_tls(lab: &mut Lab) {
     ]);
     writer.assert_all_rows("security was switched on");
     drop(writer);
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
 
     let kcat = cluster.client_settings("shop", "kcat");
     run_kcat(&cluster, &kcat, "kcat -L -b 10.77.0.4:9194")

@@ -52,7 +52,7 @@ fn switch_on_and_off(lab: &mut Lab, services: &str) {
     let cluster = SecuredCluster::new(lab, &format!("services: {services}\n"));
     let processes = ProcessWatch::start();
     cluster.change("deploy");
-    // All ports must answer now, or it would prove nothing that they refuse later.
+    // All ports must respond now, or their refusal later would prove nothing.
     let tried = cluster.try_all_ports(lab);
     assert!(tried.values().all(Option::is_some), "{tried:?}");
     let mut program = ShopProgram::start(&cluster, PLAINTEXT);
@@ -68,7 +68,7 @@ fn switch_on_and_off(lab: &mut Lab, services: &str) {
     assert_eq!(cluster.status_codes(), [""; 0]);
     cluster.run("verify");
     assert_printed_settings_work(&cluster, lab);
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
     assert_no_leaks(&cluster, lab, processes);
 
     cluster.change_with_kills(lab, "security off", &["moved", "open"]);

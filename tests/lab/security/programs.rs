@@ -48,7 +48,7 @@ pub struct ShopProgram {
 }
 
 impl ShopProgram {
-    /// Starts it, and waits until it writes.
+    /// Starts the client, and waits until its writes are acknowledged.
     pub fn start(cluster: &SecuredCluster, settings: &str) -> Self {
         let settings = cluster.cli.write("client-settings.py", settings);
         let state = cluster.cli.path("program.json");
@@ -102,7 +102,7 @@ impl ShopProgram {
         std::fs::rename(&new, &self.settings).unwrap();
     }
 
-    /// Makes it reconnect with these settings, and waits until it writes again.
+    /// Makes the client reconnect with these settings, and waits until it writes again.
     pub fn reconnect(&mut self, settings: &str) {
         let before = self.read_state().connections;
         self.write_settings(&format!("{settings}\n# {before}\n"));
@@ -110,8 +110,8 @@ impl ShopProgram {
         self.wait_for_writes();
     }
 
-    /// Ends it, and checks that no write was refused and that it has read all that was
-    /// acknowledged.
+    /// Stops the client, and checks that no write was refused and that every acknowledged message
+    /// was read back.
     pub fn finish(mut self) {
         self.wait_for_writes();
         self.write_settings("");
@@ -128,7 +128,7 @@ impl ShopProgram {
 }
 
 /// Runs a shell script in which `kcat` has these settings.
-/// It gets the Python package's librdkafka: Kafka 4 refuses logins of versions before 2.6.1.
+/// kcat uses the Python package's librdkafka: versions before 2.6.1 can't authenticate to Kafka 4.
 pub fn run_kcat(cluster: &SecuredCluster, settings: &str, script: &str) -> CommandOutput {
     let mut shell = cluster.cli.shell(script);
     shell.env(
@@ -140,8 +140,8 @@ pub fn run_kcat(cluster: &SecuredCluster, settings: &str, script: &str) -> Comma
 
 /// Checks that `kcat` gets no metadata with these settings, and that it names `reason`.
 ///
-/// Its exit code varies: `kcat` exits while librdkafka's threads still connect, and now and then one
-/// of them crashes in OpenSSL, which is being unloaded.
+/// `kcat`'s exit code varies: it exits while librdkafka's threads are still connecting, and
+/// occasionally a thread crashes in OpenSSL, which is being unloaded.
 pub fn assert_kcat_is_refused(cluster: &SecuredCluster, settings: &str, reason: &str) {
     let output = run_kcat(cluster, settings, "kcat -L -m 3")
         .assert_contains(&[reason, "Failed to acquire metadata"]);

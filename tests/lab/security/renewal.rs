@@ -11,14 +11,14 @@ use super::leaks::{ProcessWatch, assert_no_leaks};
 use super::programs::{ShopProgram, assert_kcat_is_refused};
 
 /// The lifetime of the first certificates. It must outlast two deploys on a busy machine.
-const LIFE: Duration = Duration::from_secs(240);
+const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(240);
 
-/// With ZooKeeper.
+/// Renews the certificates and replaces the CA of a cluster with ZooKeeper.
 pub fn certificates_are_renewed_with_zookeeper(lab: &mut Lab) {
     renew_and_replace(lab, "{ zookeeper: { servers: 3 }, kafka: { brokers: 3 } }")
 }
 
-/// With brokers that are controllers too.
+/// Renews the certificates and replaces the CA of a KRaft cluster in combined mode.
 pub fn certificates_are_renewed_on_kraft(lab: &mut Lab) {
     renew_and_replace(
         lab,
@@ -26,9 +26,9 @@ pub fn certificates_are_renewed_on_kraft(lab: &mut Lab) {
     )
 }
 
-/// Nobody renews the certificates: commands name the cause, and their advice brings the cluster
-/// back.
-pub fn expired_certificates_are_named_and_replaced(lab: &mut Lab) {
+/// Nobody renews the certificates: commands report the cause, and following their advice recovers
+/// the cluster.
+pub fn expired_certificates_are_reported_and_replaced(lab: &mut Lab) {
     let life = "certificate_life: 60s\n";
     let services = "services: { zookeeper: { servers: 1 }, kafka: { brokers: 1 } }";
     let cluster = SecuredCluster::new(lab, &format!("security: on\n{life}{services}\n{USERS}"));
@@ -58,7 +58,7 @@ pub fn expired_certificates_are_named_and_replaced(lab: &mut Lab) {
 }
 
 fn renew_and_replace(lab: &mut Lab, services: &str) {
-    let life = format!("certificate_life: {}s\n", LIFE.as_secs());
+    let life = format!("certificate_life: {}s\n", CERTIFICATE_LIFETIME.as_secs());
     let cluster = SecuredCluster::new(
         lab,
         &format!("security: on\n{life}services: {services}\n{USERS}"),
@@ -71,7 +71,7 @@ fn renew_and_replace(lab: &mut Lab, services: &str) {
     let settings = cluster.client_settings("shop", "python");
     let mut program = ShopProgram::start(&cluster, &settings);
 
-    std::thread::sleep((LIFE / 2).saturating_sub(began.elapsed()));
+    std::thread::sleep((CERTIFICATE_LIFETIME / 2).saturating_sub(began.elapsed()));
     cluster.run("status").assert_contains(&["SDTD-SECURITY-06"]);
     cluster.run("check").assert_contains(&["SDTD-SECURITY-06"]);
     cluster
@@ -79,7 +79,9 @@ fn renew_and_replace(lab: &mut Lab, services: &str) {
         .assert_contains(&["new key and certificate"]);
 
     // From here on, a handshake with any of the first certificates fails.
-    std::thread::sleep((LIFE + Duration::from_secs(5)).saturating_sub(began.elapsed()));
+    std::thread::sleep(
+        (CERTIFICATE_LIFETIME + Duration::from_secs(5)).saturating_sub(began.elapsed()),
+    );
     cluster.run("verify");
     cluster.edit("inventory.yaml", &life, "");
     cluster.change("deploy");
@@ -105,7 +107,7 @@ fn renew_and_replace(lab: &mut Lab, services: &str) {
     recover_from_lost_key(&cluster);
 }
 
-/// A broker with the certificate of another authority is named, and the advice repairs it.
+/// A broker with a certificate from another CA is reported, and following the advice repairs it.
 fn repair_foreign_certificate(cluster: &SecuredCluster, lab: &Lab) {
     let forged = forge_certificate();
     lab.on("pi1", &format!(
@@ -119,8 +121,8 @@ fn repair_foreign_certificate(cluster: &SecuredCluster, lab: &Lab) {
     cluster.change("deploy");
 }
 
-/// Without the authority's key, commands say what to do; that brings the cluster back with all its
-/// messages.
+/// If the CA's key is lost, commands explain the recovery, which brings the cluster back with all
+/// its messages.
 fn recover_from_lost_key(cluster: &SecuredCluster) {
     let messages = cluster.run("consume shop-orders").stdout.lines().count();
     std::fs::remove_file(cluster.cli.path(SECRETS)).unwrap();

@@ -20,7 +20,7 @@ const SPARK_SERVICES: &str = "services:
   spark: { masters: [pi3], workers: [pi4], history_servers: 0, python: true, heap: 1536M }
 ";
 
-/// Goes from plaintext to `closed`; then a job logs in as the documentation shows.
+/// Goes from plaintext to `closed`; then a job authenticates as the documentation shows.
 pub fn hadoop_and_flink_work_beside_a_secured_kafka(lab: &mut Lab) {
     let cluster = SecuredCluster::new(lab, &format!("security: off\n{SERVICES}{USERS}"));
     let processes = ProcessWatch::start();
@@ -34,12 +34,12 @@ pub fn hadoop_and_flink_work_beside_a_secured_kafka(lab: &mut Lab) {
         include_str!("copy.sql"),
         "engine: flink",
     );
-    cluster.assert_ports_as_promised(lab);
+    cluster.assert_only_reported_ports_are_open(lab);
     assert_no_leaks(&cluster, lab, processes);
 }
 
-/// A job of Spark logs in to a closed cluster as the documentation shows.
-pub fn a_spark_job_logs_in_to_kafka(lab: &mut Lab) {
+/// A Spark job authenticates to a secured cluster as the documentation shows.
+pub fn a_spark_job_authenticates_to_kafka(lab: &mut Lab) {
     let cluster = SecuredCluster::new(lab, &format!("security: on\n{SPARK_SERVICES}{USERS}"));
     let processes = ProcessWatch::start();
     cluster.change("deploy");
@@ -48,8 +48,8 @@ pub fn a_spark_job_logs_in_to_kafka(lab: &mut Lab) {
     assert_no_leaks(&cluster, lab, processes);
 }
 
-/// Deploys a job with these keys that logs in as `shop`, and checks that it copies an order.
-/// Like all clients' files, its file may contain a password.
+/// Deploys a job with these keys that authenticates as `shop`, and checks that it copies an order.
+/// The job's file contains a password, so it is named `client-*`, which the leak search skips.
 fn copy_orders_by_job(cluster: &SecuredCluster, file: &str, program: &str, keys: &str) {
     let password = &cluster.secrets().passwords["shop"];
     cluster

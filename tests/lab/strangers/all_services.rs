@@ -1,4 +1,5 @@
-//! Every service behind the firewall, in its hardened unit and with its login, in two halves.
+//! Every service behind the firewall, in its hardened unit and with authentication. One test has
+//! the processing engines, the other the data stores.
 
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::wait_for;
@@ -7,7 +8,7 @@ use crate::support::lab::{Lab, grafana};
 
 use super::{assert_reachable, inventory, run};
 
-/// Installing them through this machine would take most of the time.
+/// Preinstalled packages. Installing them through this machine would take most of the test's time.
 const PACKAGES: &str = "nftables,haproxy,python3";
 
 const ENGINES: &str = "firewall: { allow: { all: [10.77.0.254], zeppelin: [10.77.0.5] } }
@@ -64,7 +65,7 @@ def question():
 question()
 "#;
 
-pub fn engines_refuse_strangers_and_other_sites(lab: &mut Lab) {
+pub fn engines_reject_unauthenticated_and_cross_origin_requests(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(PACKAGES);
     let cli = Cli::new();
     cli.write_inventory(&inventory(3, ENGINES));
@@ -103,7 +104,7 @@ pub fn engines_refuse_strangers_and_other_sites(lab: &mut Lab) {
     run(&cli, "backup --to backups");
 }
 
-pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
+pub fn stores_are_firewalled_and_require_authentication(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(&format!("{PACKAGES},{}", grafana::PACKAGES));
     let cli = Cli::new();
     grafana::write_archive(&cli);
@@ -123,7 +124,7 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     assert_units_are_hardened(lab);
     assert_reachable(lab, "pi1", &[22, 80]);
     assert_reachable(lab, "pi2", &[22]);
-    // Both belong to the app `site`: on the second it tells HAProxy whether it is stopping.
+    // 8001 and 28001 belong to the app `site`, which tells HAProxy on 28001 whether it is stopping.
     assert_reachable(lab, "pi3", &[22, 8001, 28001]);
     lab.on("pi1", "ip address show host0 | grep 10.77.0.100/");
 
@@ -140,7 +141,7 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
         "both data sources take Grafana's logins"
     );
 
-    // With a wrong password, this client also tries the one that every Cassandra begins with.
+    // With a wrong password, this client also tries Cassandra's default credentials.
     let cql = "cd /tmp; cp /etc/cassandra/cql.pl .; echo wrong >password
         SDTD_PORT_CQL=9042 perl ./cql.pl 10.77.0.3 ONE 'select key from system.local'";
     lab.try_on("pi2", cql)
@@ -159,16 +160,16 @@ pub fn stores_refuse_strangers_and_ask_for_logins(lab: &mut Lab) {
     run(&cli, "backup --to backups");
 }
 
-/// Returns the headers and the body.
+/// Runs curl and asserts the HTTP status. Returns the response's headers and body.
 #[track_caller]
 fn assert_status(cli: &Cli, arguments: &str, status: u16) -> String {
     let script = format!("curl --silent --include --noproxy '*' {arguments}");
-    let answer = run_with_timeout(&mut cli.shell(&script), 60).assert_success();
+    let response = run_with_timeout(&mut cli.shell(&script), 60).assert_success();
     assert!(
-        answer.stdout.starts_with(&format!("HTTP/1.1 {status}")),
-        "{answer}"
+        response.stdout.starts_with(&format!("HTTP/1.1 {status}")),
+        "{response}"
     );
-    answer.stdout
+    response.stdout
 }
 
 fn assert_units_are_hardened(lab: &Lab) {

@@ -11,7 +11,7 @@ const SERVICES: &str = "services:
   zookeeper: { servers: [pi1], heap: 128M }
   kafka: { brokers: 3, heap: 256M }
 ";
-/// The load runs on this machine.
+/// A firewall that admits only this machine, on which the load runs.
 const FIREWALL: &str = "firewall: { allow: [10.77.0.254] }\n";
 const IPV6_ADDRESS: &str = "fd77::1";
 
@@ -42,7 +42,7 @@ pub fn only_allowed_clients_connect_while_the_cluster_changes(lab: &mut Lab) {
     assert_reachable(lab, "pi1", &[22, 20002]);
     assert_eq!(reachable_ports(lab, IPV6_ADDRESS), [22, 20002].into());
 
-    // Debian's own nftables.service begins like this.
+    // Debian's own nftables.service also flushes the ruleset. sdtd's table must come back.
     lab.on("pi1", "nft flush ruleset; nft add table inet mine");
     wait_for_table(lab, "pi1");
 
@@ -75,7 +75,7 @@ pub fn only_allowed_clients_connect_while_the_cluster_changes(lab: &mut Lab) {
     );
 }
 
-/// Nobody may connect, not even this machine. The hosts get new addresses.
+/// The firewall allows no client, not even this machine. Then the hosts get new addresses.
 pub fn sdtd_works_through_ssh_and_follows_new_addresses(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();

@@ -1,4 +1,4 @@
-//! A service plants links in its folders, and root follows none of them.
+//! A compromised service plants symlinks in its directories, and root follows none of them.
 
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::lab::Lab;
@@ -13,9 +13,9 @@ apps:
 ";
 const SECRET: &str = "for-root-alone";
 
-/// In each folder of a service, as that service: links to a file and a folder outside, one beside
-/// each file at the name that sdtd writes first, and one in the place of each log.
-const PLANT: &str = r#"for user in zookeeper kafka app-w; do
+/// Plants symlinks in each directory of a service, as the service's user: to a file and a directory
+/// outside, at the name of each file's temporary copy (`.sdtd-new`), and in place of each log.
+const PLANT_SYMLINKS: &str = r#"for user in zookeeper kafka app-w; do
   find /etc /opt /var/lib /var/log -type d -user $user ! -path '*/broker*' ! -name version-2 |
     setpriv --reuid=$user --regid=$user --clear-groups sh -ec 'while read -r folder; do
       cd "$folder"
@@ -29,7 +29,7 @@ done"#;
 const AS_ZOOKEEPER: &str =
     "cd /var/lib/zookeeper; setpriv --reuid=zookeeper --regid=zookeeper --clear-groups";
 
-pub fn nothing_outside_is_read_or_changed(lab: &mut Lab) {
+pub fn root_follows_no_symlink_planted_by_a_service(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     std::fs::create_dir(cli.path("w")).unwrap();
@@ -40,7 +40,7 @@ pub fn nothing_outside_is_read_or_changed(lab: &mut Lab) {
     cli.write_inventory(&inventory(1, SERVICES));
     run(&cli, "deploy");
 
-    // Its time of access is old, so that the kernel notes the next reading.
+    // The secret file gets an old atime, so that the kernel updates it at the next read.
     lab.on("pi1", &format!("umask 077; mkdir /outside; echo {SECRET} >/outside/myid; touch -a -d 2001-01-01 /outside/myid"));
     let describe = "stat -c '%n %U %a %s %z' /outside /outside/*; stat -c %x /outside/myid";
     let before = lab.on("pi1", describe);
@@ -51,7 +51,7 @@ pub fn nothing_outside_is_read_or_changed(lab: &mut Lab) {
         output
     };
 
-    lab.on("pi1", PLANT);
+    lab.on("pi1", PLANT_SYMLINKS);
     lab.on("pi1", &format!("{AS_ZOOKEEPER} chmod 640 server/myid"));
     run_safely("deploy")
         .assert_success()
@@ -67,7 +67,7 @@ pub fn nothing_outside_is_read_or_changed(lab: &mut Lab) {
     let owned = lab.on("pi1", "find /etc /opt ! -user root ! -type l -perm -o=r");
     assert_eq!(owned, "", "packages and configuration belong to root");
 
-    // Now in the place of what sdtd manages: a file, and then folders.
+    // Now symlinks replace paths that sdtd manages: a file, and then directories.
     lab.on(
         "pi1",
         &format!("{AS_ZOOKEEPER} ln -sf /outside/myid server/myid"),

@@ -1,4 +1,4 @@
-//! Strangers on the network, and services that were broken into.
+//! Attacks by untrusted hosts on the network, and by compromised services.
 
 pub mod all_services;
 pub mod earlier_version;
@@ -36,7 +36,7 @@ fn try_run(cli: &Cli, line: &str) -> CommandOutput {
     run_with_timeout(&mut cli.sdtd(&words), 2400)
 }
 
-/// Tries every TCP port of one of the lab's addresses from the stranger's host.
+/// Scans all TCP ports of a lab address from [`STRANGER`], and returns the open ones.
 fn reachable_ports(lab: &Lab, address: &str) -> BTreeSet<u16> {
     let script = format!("perl - {address} <<'END'\n{}END", include_str!("scan.pl"));
     let output = lab.on(STRANGER, &script);
@@ -46,7 +46,9 @@ fn reachable_ports(lab: &Lab, address: &str) -> BTreeSet<u16> {
 #[track_caller]
 fn assert_reachable(lab: &Lab, host: &str, ports: &[u16]) {
     assert_eq!(
-        Vec::from_iter(reachable_ports(lab, &address(host))),
+        reachable_ports(lab, &address(host))
+            .into_iter()
+            .collect::<Vec<_>>(),
         ports,
         "{host}"
     );

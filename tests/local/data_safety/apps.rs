@@ -9,22 +9,22 @@ fn album_on(host: &str) -> String {
     format!("apps:\n  album: {{ from: code, run: sleep 999, on: [{host}] }}")
 }
 
-pub fn files_of_apps_are_backed_up_and_only_deleted_by_name() {
+pub fn app_data_is_backed_up_and_only_deleted_explicitly() {
     skip_unless_root("to install packages");
     let bench = Bench::new(PRELUDE);
     bench.cli.write("code/empty", "");
     let _cluster = bench.deploy(&album_on("n2"));
     bench.run_cases(cases![
-        an_app_without_data_moves_and_one_with_data_takes_them_along,
+        moving_an_app_with_data_needs_delete_data_and_a_restore,
         a_removed_app_keeps_its_data,
-        a_job_that_fails_runs_once,
+        a_failed_one_time_job_is_not_retried,
     ]);
 }
 
-fn an_app_without_data_moves_and_one_with_data_takes_them_along(bench: &Bench) {
+fn moving_an_app_with_data_needs_delete_data_and_a_restore(bench: &Bench) {
     bench.write_inventory(&album_on("n1"));
     bench.output("sdtd deploy --yes; cd $(data n1); mkdir -m 500 empty; head -c 3000000 /dev/urandom >photo.jpg; ln -s photo.jpg 'é link'; cp photo.jpg $SDTD_HOME");
-    // Its commit is only in the journal.
+    // The SQLite commit is only in the WAL file, since the writer exits without a checkpoint.
     bench.output(r#"cd $(data n1); python3 -c 'import os, sqlite3; db = sqlite3.connect("db"); db.executescript("pragma journal_mode=wal; create table t as select 7"); os._exit(0)'"#);
 
     bench.write_inventory(&album_on("n2"));
@@ -69,7 +69,7 @@ fn a_removed_app_keeps_its_data(bench: &Bench) {
     assert!(!bench.cli.path("local/tried/n1/var/lib/app-other").exists());
 }
 
-fn a_job_that_fails_runs_once(bench: &Bench) {
+fn a_failed_one_time_job_is_not_retried(bench: &Bench) {
     let runs = bench.cli.path("runs");
     let job = format!(
         "  insert: {{ from: code, run: 'echo row >>{}; exit 1', runs: once, on: [n1] }}",

@@ -1,14 +1,14 @@
-//! An API with awkward answers, whose elements go through both connectors into a table.
+//! An API with awkward responses, whose elements go through both connectors into a table.
 
 use serde_json::Value;
 
 use super::{Bench, cases};
-use crate::local::backup::let_others_enter;
+use crate::local::backup::make_home_traversable;
 use crate::support::dashboard::wait_for;
 
 const PRELUDE: &str = r#"sql() { PGPASSWORD=$(sdtd secret postgresql database_password) psql -qAt -h $N1 -U app app -c "$1"; }"#;
 
-/// Each request is a line in `$APP_DATA/requests`.
+/// The API server. It logs each request as a line in `$APP_DATA/requests`.
 const API: &str = r#"
 import json, os
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -38,7 +38,7 @@ class Handler(BaseHTTPRequestHandler):
 ThreadingHTTPServer((os.environ["BIND"], int(os.environ["PORT"])), Handler).serve_forever()
 "#;
 
-/// Writes the inventory with these connectors. In them, `API` stands for its address.
+/// Writes the inventory with these connectors. In `connectors`, `API` stands for the API's URL.
 fn write_connectors(bench: &Bench, connectors: &str) -> String {
     let api = format!("http://{}:8100", bench.addresses[0]);
     let rest = format!(
@@ -56,7 +56,7 @@ connectors: {{ {} }}",
     rest
 }
 
-/// Waits until `sdtd status` has this state for a connector, and returns all that it says.
+/// Waits until `sdtd status` has this state for a connector, and returns the whole status.
 fn wait_for_state(bench: &Bench, name: &str, state: &str) -> Value {
     wait_for(&format!("connector {name} is {state}"), 90, || {
         let status: Value = serde_json::from_str(&bench.run("sdtd status --json").stdout).unwrap();
@@ -69,17 +69,17 @@ fn wait_for_state(bench: &Bench, name: &str, state: &str) -> Value {
     })
 }
 
-pub fn no_element_is_lost_or_changed_without_a_remark() {
+pub fn no_element_is_silently_lost_or_changed() {
     let bench = Bench::new(PRELUDE);
-    let_others_enter(&bench.cli);
+    make_home_traversable(&bench.cli);
     bench.cli.write("api/api.py", API);
     let _cluster = bench.deploy(&write_connectors(&bench, ""));
     bench.run_cases(cases![
         json_lines_in_latin_1_fill_columns_with_dots_and_dates,
-        half_an_emoji_arrives_as_it_is,
-        retry_after_is_followed,
-        an_ambiguous_date_is_rejected_and_status_says_so,
-        an_element_that_the_topic_refuses_does_not_stop_the_others,
+        a_lone_surrogate_is_preserved,
+        retry_after_header_is_honored,
+        an_ambiguous_date_is_rejected_and_reported,
+        an_oversized_element_does_not_block_the_others,
     ]);
 }
 
@@ -103,7 +103,7 @@ fn json_lines_in_latin_1_fill_columns_with_dots_and_dates(bench: &Bench) {
     status.assert_contains(&["column typo is NULL in 2 of the last 2 rows", "had NaN"]);
 }
 
-fn half_an_emoji_arrives_as_it_is(bench: &Bench) {
+fn a_lone_surrogate_is_preserved(bench: &Bench) {
     write_connectors(
         bench,
         "cut: { class: HttpSource, config: { url: 'API/cut', interval: 1h, topic: cut } }",
@@ -115,7 +115,7 @@ fn half_an_emoji_arrives_as_it_is(bench: &Bench) {
     );
 }
 
-fn retry_after_is_followed(bench: &Bench) {
+fn retry_after_header_is_honored(bench: &Bench) {
     write_connectors(
         bench,
         "busy: { class: HttpSource, config: { url: 'API/busy', interval: 2s, topic: cut } }",
@@ -131,7 +131,7 @@ fn retry_after_is_followed(bench: &Bench) {
     );
 }
 
-fn an_ambiguous_date_is_rejected_and_status_says_so(bench: &Bench) {
+fn an_ambiguous_date_is_rejected_and_reported(bench: &Bench) {
     write_connectors(
         bench,
         "dates: { class: PostgresSink, config: { topics: dated, table: dated, column.day: date } }",
@@ -148,7 +148,7 @@ fn an_ambiguous_date_is_rejected_and_status_says_so(bench: &Bench) {
     );
 }
 
-fn an_element_that_the_topic_refuses_does_not_stop_the_others(bench: &Bench) {
+fn an_oversized_element_does_not_block_the_others(bench: &Bench) {
     write_connectors(
         bench,
         "grows: { class: HttpSource, config: { url: 'API/grows', interval: 1s, topic: small } }",

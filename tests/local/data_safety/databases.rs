@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{Bench, ROUND_TRIP, cases};
-use crate::local::backup::let_others_enter;
+use crate::local::backup::make_home_traversable;
 use crate::support::random::seeded_rng;
 
 /// `sql` runs its input as the superuser on the primary, in the database `app` or the one named.
@@ -20,22 +20,22 @@ fn services(config: &str) -> String {
     )
 }
 
-pub fn odd_databases_are_restored_and_rejected_settings_are_named() {
+pub fn unusual_databases_are_restored_and_rejected_settings_are_reported() {
     let bench = Bench::new(PRELUDE);
-    let_others_enter(&bench.cli);
+    make_home_traversable(&bench.cli);
     let _cluster = bench.deploy(&services(""));
     bench.run_cases(cases![
-        checks_that_read_other_tables_come_back,
-        random_tables_come_back_the_same,
+        check_constraints_that_query_other_tables_are_restored,
+        random_tables_round_trip,
         a_refused_dump_and_a_killed_restore_leave_the_live_data,
-        a_damaged_table_is_named_and_does_not_cost_the_others,
+        a_corrupt_table_is_reported_and_the_others_are_backed_up,
         a_one_time_job_runs_again_if_a_restore_has_undone_it,
         a_rejected_value_fails_the_deploy_and_servers_still_start,
         a_missing_library_fails_the_deploy_and_is_soon_corrected,
     ]);
 }
 
-fn checks_that_read_other_tables_come_back(bench: &Bench) {
+fn check_constraints_that_query_other_tables_are_restored(bench: &Bench) {
     bench.output(
         r#"sql <<'END'
         create table dict(val text primary key); insert into dict values ('a'), ('b'), ('gone');
@@ -102,7 +102,7 @@ fn random_tables() -> String {
         writeln!(
             script,
             "create table {table} ({});",
-            Vec::from_iter(definitions).join(", ")
+            definitions.collect::<Vec<_>>().join(", ")
         )
         .unwrap();
         for _ in 0..random.usize(..30) {
@@ -112,7 +112,7 @@ fn random_tables() -> String {
             writeln!(
                 script,
                 "insert into {table} values ({});",
-                Vec::from_iter(values).join(", ")
+                values.collect::<Vec<_>>().join(", ")
             )
             .unwrap();
         }
@@ -120,7 +120,7 @@ fn random_tables() -> String {
     script
 }
 
-fn random_tables_come_back_the_same(bench: &Bench) {
+fn random_tables_round_trip(bench: &Bench) {
     bench.cli.write("random.sql", &random_tables());
     bench.output(
         r#"sql postgres <<'END'
@@ -152,7 +152,7 @@ END
 }
 
 fn a_refused_dump_and_a_killed_restore_leave_the_live_data(bench: &Bench) {
-    // The function has changed since the index was made, so that can't be made again.
+    // The function has changed since the index was built, so a restore can't rebuild the index.
     bench.output(
         r#"sql <<'END'
         create table live as select n from generate_series(1, 50000) n;
@@ -184,7 +184,7 @@ END
     );
 }
 
-fn a_damaged_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
+fn a_corrupt_table_is_reported_and_the_others_are_backed_up(bench: &Bench) {
     bench.output(
         r#"sql <<'END'
         create table "Lost" (id int primary key); insert into "Lost" values (1);

@@ -6,7 +6,7 @@ use super::{Bench, cases};
 use crate::support::dashboard::wait_for;
 use crate::support::golden::project_path;
 
-/// The time to live that passes during a test. It outlasts a backup and a restore.
+/// A TTL that expires during a test, but only after a backup and a restore.
 const SHORT_TTL: Duration = Duration::from_secs(400);
 
 const ZOOKEEPER_AND_HDFS: &str = "x: { jvm: &quick [-XX:TieredStopAtLevel=1] }
@@ -32,16 +32,16 @@ fn hadoop_bench() -> Bench {
     ))
 }
 
-pub fn files_and_tables_are_restored_and_damage_is_named() {
+pub fn files_and_tables_are_restored_and_corruption_is_reported() {
     let bench = hadoop_bench();
     let _cluster = bench.deploy(&format!(
         "{ZOOKEEPER_AND_HDFS}\n  hbase: {{ {HBASE} }}\n  hbase-gateway: {{ thrift: [n1], rest: [n1], jvm: *quick }}"
     ));
     bench.run_cases(cases![
         a_file_keeps_its_block_size,
-        a_corrupt_file_is_named_and_does_not_cost_the_others,
+        a_corrupt_file_is_reported_and_the_others_are_backed_up,
         happybase_and_curl_share_a_table,
-        an_unreadable_table_is_named_and_does_not_cost_the_others,
+        an_unreadable_table_is_reported_and_the_others_are_backed_up,
         a_single_namenode_writes_checkpoints,
     ]);
 }
@@ -55,7 +55,7 @@ fn a_file_keeps_its_block_size(bench: &Bench) {
     bench.output("hadoop fs -rm /blocks");
 }
 
-fn a_corrupt_file_is_named_and_does_not_cost_the_others(bench: &Bench) {
+fn a_corrupt_file_is_reported_and_the_others_are_backed_up(bench: &Bench) {
     bench.output(
         "mkdir data; head -c 100001 /dev/urandom >data/bad; echo kept >data/good; hdfs dfs -put data /; damage 100001",
     );
@@ -86,7 +86,7 @@ connection.table('visits').put(b'ada', {b'f:page': b'/home'})"
     assert_eq!(output, "/home");
 }
 
-fn an_unreadable_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
+fn an_unreadable_table_is_reported_and_the_others_are_backed_up(bench: &Bench) {
     bench.output(
         r#"for table in bad good; do
             rest $table/schema -X PUT -H 'Content-Type: application/json' -d '{"ColumnSchema": [{"name": "f"}]}'
@@ -122,7 +122,7 @@ fn a_single_namenode_writes_checkpoints(bench: &Bench) {
     });
 }
 
-pub fn random_tables_come_back_the_same_on_another_host() {
+pub fn random_tables_round_trip_to_another_host() {
     let [source, target] = [hadoop_bench(), hadoop_bench()];
     let services = format!("{ZOOKEEPER_AND_HDFS}\n  hbase: {{ {HBASE} }}");
     let _source = source.deploy(&services);

@@ -8,10 +8,10 @@ use crate::support::golden::project_path;
 use crate::support::harness::report_progress;
 use crate::support::random::seeded_rng;
 
-/// The time to live that passes during a test. It outlasts a backup and a restore.
+/// A TTL that expires during a test, but only after a backup and a restore.
 const SHORT_TTL: Duration = Duration::from_secs(240);
 
-/// `cql` runs each line of its input on `n1`, and `keyspace NAME REPLICAS` creates one.
+/// `cql` runs each line of its input on `n1`, and `keyspace NAME REPLICAS` prints a keyspace's DDL.
 /// `fresh` drops the keyspaces `a` and `b`, and deletes the backups.
 fn cassandra_bench() -> Bench {
     let source = project_path("tests/fixtures/round-trip/Rows.java");
@@ -36,19 +36,19 @@ fn services(settings: &str) -> String {
     )
 }
 
-pub fn odd_keyspaces_are_restored_and_damage_is_named() {
+pub fn unusual_keyspaces_are_restored_and_corruption_is_reported() {
     let bench = cassandra_bench();
     let _cluster = bench.deploy(&services("servers: [n1]"));
     bench.run_cases(cases![
-        odd_tables_come_back_and_leave_no_snapshots,
+        unusual_tables_are_restored_and_leave_no_snapshots,
         a_row_outlives_its_expiring_value,
-        a_declared_keyspace_goes_on_after_a_failed_statement,
-        a_corrupt_table_is_named_and_does_not_cost_the_others,
-        pictures_do_not_end_the_server,
+        keyspace_init_resumes_after_a_failed_statement,
+        a_corrupt_table_is_reported_and_the_others_are_backed_up,
+        a_backup_of_large_blobs_does_not_crash_the_server,
     ]);
 }
 
-fn odd_tables_come_back_and_leave_no_snapshots(bench: &Bench) {
+fn unusual_tables_are_restored_and_leave_no_snapshots(bench: &Bench) {
     bench.output(
         r#"fresh; { keyspace a 3; keyspace b 1; cat <<'END'; } | cql
         create table a.doc (id int primary key, scan blob, pdf blob)
@@ -103,7 +103,7 @@ fn a_row_outlives_its_expiring_value(bench: &Bench) {
     assert_eq!(bench.output(after_expiry), "1|null\n");
 }
 
-fn a_declared_keyspace_goes_on_after_a_failed_statement(bench: &Bench) {
+fn keyspace_init_resumes_after_a_failed_statement(bench: &Bench) {
     let script =
         "CREATE KEYSPACE a WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
         USE a; -- as tutorials begin
@@ -140,7 +140,7 @@ fn a_declared_keyspace_goes_on_after_a_failed_statement(bench: &Bench) {
     bench.output("sdtd deploy --yes");
 }
 
-fn a_corrupt_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
+fn a_corrupt_table_is_reported_and_the_others_are_backed_up(bench: &Bench) {
     bench.output(
         "fresh; { keyspace a 1; cat <<'END'; } | cql
         create table a.bad (id int primary key, x blob)
@@ -155,7 +155,7 @@ fn a_corrupt_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
     backup.assert_contains(&["the table a.bad can't be read on n1", "a.good: 1"]);
     bench.output("sdtd status");
 
-    // The server stops when it meets the damage itself.
+    // The server stops when a query reads the corrupt SSTable.
     bench.run("echo 'select * from a.bad' | cql || true; sleep 5; sdtd start --yes");
     let status = bench.run("sdtd status").assert_code(4);
     status.assert_contains(&["an SSTable of a.bad is corrupt", "DROP TABLE a.bad"]);
@@ -165,7 +165,7 @@ fn a_corrupt_table_is_named_and_does_not_cost_the_others(bench: &Bench) {
     assert_eq!(bench.output("echo 'select * from a.good' | cql"), "1\n");
 }
 
-fn pictures_do_not_end_the_server(bench: &Bench) {
+fn a_backup_of_large_blobs_does_not_crash_the_server(bench: &Bench) {
     bench.output(
         "fresh; { keyspace a 1; echo 'create table a.photos (id int primary key, jpeg blob)'
         seq 500 | sed 's/.*/500000 insert into a.photos (id, jpeg) values (&, ?)/'; } | cql",
@@ -175,7 +175,7 @@ fn pictures_do_not_end_the_server(bench: &Bench) {
     bench.output("sdtd status");
 }
 
-pub fn no_sole_copy_is_lost_unasked() {
+pub fn losing_a_sole_replica_needs_accept_loss() {
     let bench = cassandra_bench();
     let _cluster = bench.deploy(&services("servers: 1"));
     bench.output(
@@ -274,7 +274,7 @@ fn random_tables() -> (String, String) {
             writeln!(script, "{statement}").unwrap();
         }
 
-        // The rest of the long time to live is rounded, so that it is the same for an hour.
+        // The remaining time of the long TTL is rounded, so that it stays the same for an hour.
         let details = columns.iter().enumerate().map(|(n, (kind, _))| {
             let is_collection = ["set", "list", "map"]
                 .iter()
@@ -296,7 +296,7 @@ fn random_tables() -> (String, String) {
     (script, queries)
 }
 
-pub fn random_keyspaces_come_back_the_same_on_fewer_servers() {
+pub fn random_keyspaces_round_trip_to_fewer_servers() {
     let [source, target] = [cassandra_bench(), cassandra_bench()];
     let _source = source.deploy(&services("servers: 2"));
     let _target = target.deploy(&services("servers: 1, datacenter: datacenter1"));
@@ -306,7 +306,7 @@ pub fn random_keyspaces_come_back_the_same_on_fewer_servers() {
         bench.cli.write("queries.cql", &queries);
     }
 
-    // Deletions then also hide rows of another file.
+    // Flush halfway, so that tombstones also shadow rows of another SSTable.
     source.output(
         r#"{ keyspace a 1; echo "create keyspace b with replication = {'class': 'NetworkTopologyStrategy', 'dc1': 2}"; } | cql
         split -n l/2 fill.cql part; cql <partaa; nodetool n1 flush; cql <partab"#,
@@ -343,7 +343,7 @@ pub fn a_gigabyte_is_restored_while_a_client_works() {
 
     for (command, table) in [
         ("backup --to bk", "a.photos"),
-        // A restore replaces the keyspaces of its backup, so the client has another one.
+        // A restore replaces the keyspaces of its backup, so the client uses another keyspace.
         ("restore --from bk --replace --yes", "b.photos"),
     ] {
         let client = start_client(table);

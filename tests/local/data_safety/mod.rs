@@ -1,5 +1,5 @@
-//! What other programs have stored survives a backup, a restore and a change of the inventory, and
-//! what sdtd says of it is true. Independent clients write the data and read them back.
+//! Stored data survives a backup, a restore and a change of the inventory, and sdtd reports on it
+//! accurately. Independent clients write the data and read it back.
 
 pub mod apps;
 pub mod connectors;
@@ -25,7 +25,7 @@ type Case = (&'static str, fn(&Bench));
 struct Bench {
     cli: Cli,
     addresses: [String; 2],
-    /// What each script begins with.
+    /// The shell code that is prepended to each script.
     prelude: String,
 }
 
@@ -34,7 +34,8 @@ impl Bench {
         let cli = Cli::new();
         let first = 20 + 3 * cluster_index(&cli);
         let addresses = [1, 2].map(|n| address(first + n, 0));
-        // With `rdkafka`, cargo's library path would give kcat our librdkafka, which lacks most codecs.
+        // With `rdkafka`, cargo's library path would give kcat our librdkafka, which lacks most
+        // codecs.
         let [n1, n2] = &addresses;
         let prelude = format!("unset LD_LIBRARY_PATH; N1={n1} N2={n2}\n{prelude}");
         Self {
@@ -44,7 +45,7 @@ impl Bench {
         }
     }
 
-    /// Writes the inventory with what follows its hosts.
+    /// Writes the inventory: the two hosts, followed by `rest`.
     fn write_inventory(&self, rest: &str) -> PathBuf {
         let [first, second] = &self.addresses;
         self.cli.write_inventory(&format!(
@@ -76,8 +77,8 @@ impl Bench {
         self.run(script).assert_success().stdout
     }
 
-    /// Waits until a script prints the same here as on another cluster, and returns that. The two
-    /// outputs may differ for a moment while records expire.
+    /// Waits until a script prints the same here as on another cluster, and returns that output.
+    /// The two outputs may differ for a moment while records expire.
     #[track_caller]
     fn wait_until_same_as(&self, other: &Self, script: &str) -> String {
         wait_for("both clusters have the same data", 120, || {
@@ -88,8 +89,8 @@ impl Bench {
         })
     }
 
-    /// Runs cases on one cluster, to save its start. One that fails does not hide the others.
-    /// `SDTD_CASE=a,b` selects those with such a part in their names.
+    /// Runs all cases on one cluster, to deploy it only once. A failed case does not stop the rest.
+    /// `SDTD_CASE=a,b` selects the cases whose names contain `a` or `b`.
     fn run_cases(&self, cases: &[Case]) {
         let mut failed = Vec::new();
         let only = std::env::var("SDTD_CASE").unwrap_or_default();

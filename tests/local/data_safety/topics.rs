@@ -12,7 +12,8 @@ const KAFKA: &str = "services:
   kafka: { mode: kraft, combined: true, brokers: [n1], heap: 384M, jvm: [-XX:TieredStopAtLevel=1],
     config: { log.cleaner.backoff.ms: 200, group.initial.rebalance.delay.ms: 0 } }";
 
-/// `client` is Kafka's Java client, and `create` makes a topic. `fresh` deletes all topics and backups.
+/// `client` is Kafka's Java client, and `create` makes a topic. `fresh` deletes all topics and
+/// backups.
 fn kafka_bench() -> Bench {
     let source = project_path("tests/fixtures/round-trip/Topics.java");
     Bench::new(&format!(
@@ -28,7 +29,7 @@ fn kafka_bench() -> Bench {
     ))
 }
 
-pub fn random_topics_come_back_the_same() {
+pub fn random_topics_round_trip() {
     let bench = kafka_bench();
     let _cluster = bench.deploy(KAFKA);
     bench.output(&format!("client fill {}", seeded_rng().u32(..)));
@@ -46,25 +47,25 @@ pub fn random_topics_come_back_the_same() {
     assert_eq!((difference, after.len()), (None, before.len()));
 }
 
-pub fn odd_topics_are_restored_and_reported_truly() {
+pub fn unusual_topics_are_restored_and_reported_accurately() {
     let bench = kafka_bench();
     let _cluster = bench.deploy(KAFKA);
     bench.run_cases(cases![
-        messages_that_only_fitted_once_come_back,
-        an_open_transaction_hides_nothing_from_a_backup_and_readers_name_it,
-        repeated_and_binary_headers_come_back,
-        messages_older_than_the_retention_are_named,
-        markers_of_transactions_are_neither_lag_nor_messages,
+        messages_above_max_message_bytes_are_restored,
+        backup_reads_past_an_open_transaction_and_consume_reports_it,
+        repeated_and_binary_headers_are_restored,
+        messages_older_than_the_retention_are_reported,
+        transaction_markers_count_as_neither_lag_nor_messages,
         a_partition_without_a_commit_is_lag_and_raises_an_alert,
-        a_consumer_from_outside_stops_the_restore_before_any_change,
-        a_killed_restore_is_named_and_can_be_repeated,
+        an_external_consumer_blocks_the_restore_before_any_change,
+        a_killed_restore_is_reported_and_can_be_repeated,
         one_of_many_groups_is_described,
         a_setting_that_leaves_the_inventory_is_reset,
-        the_debug_log_tells_which_request_the_broker_refused_and_why,
+        the_debug_log_has_the_rejected_request_and_its_error,
     ]);
 }
 
-fn messages_that_only_fitted_once_come_back(bench: &Bench) {
+fn messages_above_max_message_bytes_are_restored(bench: &Bench) {
     bench.output(
         r#"fresh; create alpha; create exports; create lowered --config max.message.bytes=3000000; create orders
         seq 900000 | sed 's/.*/{"n":&,"of":"the same"},/' | tr -d '\n' | head -c 6000000 >document
@@ -86,7 +87,7 @@ fn messages_that_only_fitted_once_come_back(bench: &Bench) {
         .assert_contains(&["max.message.bytes = 1000"]);
 }
 
-fn a_consumer_from_outside_stops_the_restore_before_any_change(bench: &Bench) {
+fn an_external_consumer_blocks_the_restore_before_any_change(bench: &Bench) {
     bench.output("fresh; create orders; seq 3 | kafka -P -t orders; sdtd consume orders --group quiet -n 1; sdtd backup --to bk");
     let mut consumer = bench.start("exec kcat -q -u -b $N1:9092 -G outsider -o beginning orders");
     bench.output("echo 4 | kafka -P -t orders");
@@ -104,7 +105,7 @@ fn a_consumer_from_outside_stops_the_restore_before_any_change(bench: &Bench) {
     assert_eq!(bench.output("kafka -G quiet -e orders"), "2\n3\n4\n");
 }
 
-fn an_open_transaction_hides_nothing_from_a_backup_and_readers_name_it(bench: &Bench) {
+fn backup_reads_past_an_open_transaction_and_consume_reports_it(bench: &Bench) {
     bench.output(
         "fresh; create ledger; seq 3 | kafka -P -t ledger; client open ledger
         seq 4 503 | kafka -P -t ledger; seq 504 1003 | kafka -P -t ledger -X transactional.id=whole",
@@ -127,7 +128,7 @@ fn an_open_transaction_hides_nothing_from_a_backup_and_readers_name_it(bench: &B
     );
 }
 
-fn repeated_and_binary_headers_come_back(bench: &Bench) {
+fn repeated_and_binary_headers_are_restored(bench: &Bench) {
     bench.output(
         r#"fresh; create retry; echo m | kafka -P -t retry -H reason=timeout -H trace=7 -H reason=refused
         echo two | kafka -P -t retry -H "$(printf 'gr\366\337e=1')"; kafka -C -t retry -e -f '%h %T %s\n' >before"#,
@@ -145,7 +146,7 @@ fn repeated_and_binary_headers_come_back(bench: &Bench) {
     bench.output(r"kafka -C -t retry -e -f '%h %T %s\n' | cmp - before");
 }
 
-fn messages_older_than_the_retention_are_named(bench: &Bench) {
+fn messages_older_than_the_retention_are_reported(bench: &Bench) {
     bench.output(
         r#"fresh; create old; create kept --config retention.ms=-1
         for topic in kept old; do echo '{"value":"x","timestamp":1600000000000}' | sdtd produce $topic --json; done"#,
@@ -159,7 +160,7 @@ fn messages_older_than_the_retention_are_named(bench: &Bench) {
     ]);
 }
 
-fn a_killed_restore_is_named_and_can_be_repeated(bench: &Bench) {
+fn a_killed_restore_is_reported_and_can_be_repeated(bench: &Bench) {
     bench.output("fresh; for topic in a b c; do create $topic; seq 20000 | kafka -P -t $topic; done; sdtd backup --to bk; echo live | kafka -P -t a");
     let restore = "sdtd restore --from bk --replace --yes";
 
@@ -197,7 +198,7 @@ fn describe_group(bench: &Bench, name: &str) -> Value {
     serde_json::from_str::<Value>(&document).unwrap()["group"].take()
 }
 
-fn markers_of_transactions_are_neither_lag_nor_messages(bench: &Bench) {
+fn transaction_markers_count_as_neither_lag_nor_messages(bench: &Bench) {
     bench.output(
         "fresh; create paid; for n in 1 2 3; do echo $n | kafka -P -t paid -X transactional.id=payer; done
         sdtd consume paid --group cashier -n 3",
@@ -269,7 +270,7 @@ fn a_setting_that_leaves_the_inventory_is_reset(bench: &Bench) {
     repeated.assert_contains(&["has no setting `segment.ms`", "No changes"]);
 }
 
-fn the_debug_log_tells_which_request_the_broker_refused_and_why(bench: &Bench) {
+fn the_debug_log_has_the_rejected_request_and_its_error(bench: &Bench) {
     // Only the broker knows that this ratio can't be above 1.
     bench.write_inventory(&format!(
         "{KAFKA}\ntopics: {{ odd: {{ config: {{ min.cleanable.dirty.ratio: 5 }} }} }}"

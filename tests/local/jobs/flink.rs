@@ -24,7 +24,7 @@ fn assert_refused(bench: &Workbench<'_>, cause: &str) {
     bench.deploy().assert_code(1).assert_contains(&texts);
 }
 
-pub fn state_is_restored_only_where_it_fits_and_is_reported() {
+pub fn incompatible_state_is_refused_and_job_state_is_reported() {
     run_cases(
         SERVICES,
         &[

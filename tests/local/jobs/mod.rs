@@ -1,4 +1,4 @@
-//! Jobs on a single local host, whose configuration folder nothing protects from their programs.
+//! Jobs on a single local host, where no systemd sandbox keeps them from writing configuration.
 
 pub mod flink;
 pub mod spark;
@@ -9,7 +9,7 @@ use crate::support::dashboard::wait_for;
 
 use super::{DestroyOnDrop, address, assert_no_stray_configuration, cluster_index};
 
-/// Its task needs a module, a file and a secret of the job.
+/// A PySpark job whose task needs a module, a file and a secret of the job.
 const SUM_PY: &str = "import os
 from pyspark.sql import SparkSession
 from lib.scale import scale

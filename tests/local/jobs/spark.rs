@@ -30,7 +30,7 @@ pub fn no_edit_loses_repeats_or_misroutes_messages() {
     run_cases(
         SPARK,
         &[
-            ("placed", checkpoints_that_the_program_places_survive),
+            ("placed", explicit_checkpoint_locations_survive_an_edit),
             ("unnamed", unnamed_queries_keep_their_own_checkpoints),
             ("topic", a_checkpoint_of_another_topic_is_refused),
             ("failed", failed_versions_leave_neither_state_nor_files),
@@ -39,7 +39,7 @@ pub fn no_edit_loses_repeats_or_misroutes_messages() {
     );
 }
 
-fn checkpoints_that_the_program_places_survive(bench: &Workbench<'_>) {
+fn explicit_checkpoint_locations_survive_an_edit(bench: &Workbench<'_>) {
     let code = r#"
 for topic, path in [("b", "checkpoint/a"), ("c", "/tmp/NAME-%d/checkpoint" % os.getuid()), ("d", "/proc/none/checkpoint")]:
     write(read("a"), topic).option("checkpointLocation", path).start()"#;
@@ -81,7 +81,7 @@ fn unnamed_queries_keep_their_own_checkpoints(bench: &Workbench<'_>) {
     bench.assert_topic("d", "b1 B2");
 }
 
-/// With `failOnDataLoss=false`, Spark itself would go on.
+/// With `failOnDataLoss=false`, Spark itself would accept the checkpoint of another topic.
 fn a_checkpoint_of_another_topic_is_refused(bench: &Workbench<'_>) {
     let code = r#"stream = read("a", failOnDataLoss=False, startingOffsets="earliest")
 write(stream, "c").queryName("copy").start()
@@ -159,20 +159,20 @@ fn failed_versions_leave_neither_state_nor_files(bench: &Workbench<'_>) {
     assert_eq!(count.stdout, "2\n", "the running and the latest version");
 }
 
-pub fn the_state_of_a_job_is_true() {
+pub fn job_state_is_reported_accurately() {
     run_cases(
         SPARK,
         &[
-            ("caught", a_stream_that_ends_is_not_finished),
-            ("bounded", a_stream_of_what_is_available_finishes),
-            ("stalled", a_batch_that_hangs_is_named_with_its_lag),
-            ("looping", a_loop_of_restarts_names_its_first_cause),
+            ("caught", a_stream_that_swallows_its_error_is_not_finished),
+            ("bounded", an_available_now_stream_finishes),
+            ("stalled", a_hanging_batch_is_reported_with_its_lag),
+            ("looping", a_restart_loop_reports_its_root_cause),
             ("noisy", the_log_of_a_driver_has_a_limit),
         ],
     );
 }
 
-fn a_stream_that_ends_is_not_finished(bench: &Workbench<'_>) {
+fn a_stream_that_swallows_its_error_is_not_finished(bench: &Workbench<'_>) {
     let code = "try:\n    write(read('a').select('valeu'), 'b').queryName('q').start().awaitTermination()\n\
                 except Exception as error:\n    print('ERROR', error)\nsys.exit()";
     write_program(bench, code);
@@ -181,7 +181,7 @@ fn a_stream_that_ends_is_not_finished(bench: &Workbench<'_>) {
     bench.run("sdtd status").assert_code(4);
 }
 
-fn a_stream_of_what_is_available_finishes(bench: &Workbench<'_>) {
+fn an_available_now_stream_finishes(bench: &Workbench<'_>) {
     bench.send("a", "m1 m2 m3");
     let stream = "read('a', startingOffsets='earliest').where('value != \"m2\"')";
     write_program(
@@ -193,7 +193,7 @@ fn a_stream_of_what_is_available_finishes(bench: &Workbench<'_>) {
     assert_eq!([&row["records_in"], &row["records_out"]], [3, 2]);
 }
 
-fn a_batch_that_hangs_is_named_with_its_lag(bench: &Workbench<'_>) {
+fn a_hanging_batch_is_reported_with_its_lag(bench: &Workbench<'_>) {
     let code = "def hang(batch, _):\n    time.sleep(3600 * batch.where('value = \"hang\"').count())\n\
                 read('a').writeStream.queryName('q').foreachBatch(hang).start()";
     write_program(bench, code);
@@ -211,7 +211,7 @@ fn a_batch_that_hangs_is_named_with_its_lag(bench: &Workbench<'_>) {
         .assert_contains(&["no progress"]);
 }
 
-fn a_loop_of_restarts_names_its_first_cause(bench: &Workbench<'_>) {
+fn a_restart_loop_reports_its_root_cause(bench: &Workbench<'_>) {
     let code = "if os.path.exists('failed'):\n    raise OSError('a consequence')\n\
                 def fail(batch, _):\n    if batch.count():\n        open('failed', 'w')\n        raise ValueError('the origin')\n\
                 read('a').writeStream.queryName('q').foreachBatch(fail).start()";

@@ -89,7 +89,8 @@ impl Workbench<'_> {
         self.run(&script).assert_success();
     }
 
-    /// Waits until one of the case's topics has the last of these words, and compares all.
+    /// Waits until one of the case's topics has the last word of `expected`, and then asserts that
+    /// the topic's messages are exactly those words.
     pub fn assert_topic(&self, topic: &str, expected: &str) {
         let last = expected.rsplit(' ').next().unwrap();
         let found = wait_for(&format!("{topic} has {last}"), 60, || {

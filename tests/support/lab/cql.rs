@@ -2,7 +2,7 @@
 //! that none is lost.
 //!
 //! It speaks version 4 of the native protocol, and does what drivers do: if a server fails, it
-//! repeats the request on another one. All statements have the consistency level `QUORUM`.
+//! retries the request on another one. All statements have the consistency level `QUORUM`.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -18,16 +18,16 @@ use crate::support::load::{ROLL_PAUSE_MS, assert_pause_within};
 
 const PORT: u16 = 9042;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a request is made before it counts as failed: twice on each host.
-const ATTEMPTS: usize = 2 * HOSTS.len();
+const MAX_ATTEMPTS: usize = 2 * HOSTS.len();
 /// The pause after an attempt that failed, and between two rows.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const ROW_PAUSE: Duration = Duration::from_millis(20);
 /// The number of partitions over which the rows are spread.
 const PARTITIONS: u64 = 16;
 
-/// The protocol's numbers for requests and answers, and for the consistency level `QUORUM`.
+/// The protocol's opcodes, and the code of the consistency level `QUORUM`.
 const ERROR: u8 = 0x00;
 const STARTUP: u8 = 0x01;
 const QUERY: u8 = 0x07;
@@ -47,7 +47,7 @@ impl Connection {
         let server = format!("{}:{PORT}", address(host));
         let server: SocketAddr = server.parse().unwrap();
         let stream = TcpStream::connect_timeout(&server, CONNECT_TIMEOUT)?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         stream.set_nodelay(true)?;
         let mut connection = Self(stream);
         let authenticator =
@@ -59,7 +59,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Sends a request, and returns the body of the answer.
+    /// Sends a request, and returns the body of the response.
     fn request(&mut self, opcode: u8, body: &[u8]) -> io::Result<Vec<u8>> {
         let mut message = vec![4, 0, 0, 0, opcode];
         message.extend(length_prefix(body));
@@ -68,17 +68,17 @@ impl Connection {
 
         let mut header = [0; 9];
         self.0.read_exact(&mut header)?;
-        let [_, _, _, _, answer_opcode, length @ ..] = header;
+        let [_, _, _, _, response_opcode, length @ ..] = header;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap();
-        let mut answer = vec![0; length];
-        self.0.read_exact(&mut answer)?;
+        let mut response = vec![0; length];
+        self.0.read_exact(&mut response)?;
 
-        if answer_opcode == ERROR {
+        if response_opcode == ERROR {
             // The message follows the error code and its own length.
-            let text = answer.get(6..).unwrap_or_default();
+            let text = response.get(6..).unwrap_or_default();
             return Err(io::Error::other(String::from_utf8_lossy(text).into_owned()));
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Runs a statement, and returns its result as the protocol encodes it.
@@ -91,16 +91,16 @@ impl Connection {
     }
 }
 
-/// Returns the length of a text or body, as it comes before it in a message.
+/// Returns the big-endian length prefix of a string or a frame body.
 fn length_prefix(bytes: &[u8]) -> [u8; 4] {
     u32::try_from(bytes.len()).unwrap().to_be_bytes()
 }
 
-/// A client with a connection to one of the servers. If that one fails, it continues with the next.
+/// A client that is connected to one server, and fails over to the next server on errors.
 #[derive(Default)]
 struct Client {
     connection: Option<Connection>,
-    /// How many connections it has tried to open.
+    /// The number of connection attempts so far.
     opened: usize,
 }
 
@@ -108,10 +108,10 @@ impl Client {
     /// Runs a statement, on another server if one fails.
     ///
     /// # Errors
-    /// The last one, if no attempt succeeds.
+    /// The last error, if no attempt succeeds.
     fn execute(&mut self, statement: &str) -> io::Result<Vec<u8>> {
         let mut result = self.try_execute(statement);
-        for _ in 1..ATTEMPTS {
+        for _ in 1..MAX_ATTEMPTS {
             if result.is_ok() {
                 break;
             }
@@ -154,7 +154,7 @@ impl Client {
 #[derive(Default)]
 struct WriteRecord {
     acknowledged: BTreeSet<u64>,
-    /// Why writes failed although they were repeated.
+    /// The errors of requests that failed despite retries.
     failures: Vec<String>,
     /// The longest time that a write took since the last check, with all attempts.
     longest: Duration,
@@ -246,7 +246,7 @@ fn lock(record: &Mutex<WriteRecord>) -> MutexGuard<'_, WriteRecord> {
     record.lock().expect("no thread panicked with the record")
 }
 
-/// Writes rows with the numbers from 0 on and reads each back, until `stop` is set.
+/// Writes rows numbered from 0 and reads each back, until `stop` is set.
 fn write_rows(client: &mut Client, record: &Mutex<WriteRecord>, stop: &AtomicBool) {
     for n in 0_u64.. {
         if stop.load(Ordering::SeqCst) {

@@ -1,4 +1,5 @@
-//! A stand-in for Grafana's archive, which tests can't download (`tests/fixtures/grafana/stand_in.py`).
+//! A stand-in for Grafana's archive, which tests can't download
+//! (`tests/fixtures/grafana/stand_in.py`).
 
 use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::send_request;
@@ -17,8 +18,8 @@ pub fn write_archive(cli: &Cli) {
     run_with_timeout(&mut cli.shell(pack), 10).assert_success();
 }
 
-/// Lets the stand-in at `address` run all queries. Returns how many data sources and panels it has,
-/// or its report if one of them fails or a panel has no rows.
+/// Makes the stand-in at `address` run all queries. Returns the number of data sources and of
+/// panels, or the stand-in's report if a query fails or a panel has no rows.
 pub fn run_queries(address: &str) -> Result<(usize, usize), String> {
     let response = send_request(address, "GET /stand-in.json", &[], "");
     let text = String::from_utf8_lossy(&response.body).into_owned();
@@ -26,7 +27,7 @@ pub fn run_queries(address: &str) -> Result<(usize, usize), String> {
     let [sources, panels] = ["data_sources", "panels"].map(|key| report[key].as_array().unwrap());
 
     let has_error =
-        |answer: &serde_json::Value| answer["error"].as_str().is_some_and(|e| !e.is_empty());
+        |result: &serde_json::Value| result["error"].as_str().is_some_and(|e| !e.is_empty());
     if sources.iter().chain(panels).any(has_error) || panels.iter().any(|panel| panel["rows"] == 0)
     {
         return Err(text);

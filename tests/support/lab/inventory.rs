@@ -56,7 +56,7 @@ impl Inventory {
     }
 }
 
-/// Gives an inventory for the boards `pi1.local` to `pi5.local` the way to the lab's hosts.
+/// Points an inventory for `pi1.local` to `pi5.local` at the lab's addresses and ssh configuration.
 pub fn adapt_to_lab(inventory: &str) -> String {
     let ssh = format!("ssh: {{ config: {}, ", super::ssh_config().display());
     let mut text = inventory.replace("ssh: { ", &ssh);

@@ -3,7 +3,7 @@
 //! A machine has one lab, so its tests run one after another. A test may leave its cluster for the
 //! next one, which saves a deploy; each test also works alone.
 //!
-//! `SDTD_LAB_KEEP=1` leaves the hosts of the first failed test as they are, to be looked at.
+//! `SDTD_LAB_KEEP=1` leaves the hosts of the first failed test as they are, for inspection.
 
 pub mod cql;
 pub mod grafana;
@@ -54,12 +54,12 @@ pub fn ssh_config() -> PathBuf {
     directory().join("ssh_config")
 }
 
-/// The keys of the hosts.
+/// The `known_hosts` file with the lab's host keys.
 pub fn known_hosts() -> PathBuf {
     directory().join("known_hosts")
 }
 
-/// Runs a test in the lab, which is started first if this is the first one.
+/// Runs a test in the lab. The first test starts the lab.
 pub fn run_lab_test(name: &str, test: fn(&mut Lab)) -> Result<Completion, Failed> {
     // A failed test poisons the mutex, and the next one resets the hosts.
     let lock_lab = || LAB.lock().unwrap_or_else(PoisonError::into_inner);
@@ -95,15 +95,15 @@ pub fn take_down() {
     }
 }
 
-/// What is on the hosts.
+/// The state in which the previous test has left the hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HostsState {
-    /// Nothing has been done on them.
+    /// The hosts are untouched.
     Fresh,
     /// A test has left the cluster with this name, and it is healthy.
     Cluster(&'static str),
     Unknown,
-    /// A test has failed, and nothing may touch them.
+    /// A test has failed, and the hosts are kept unchanged for inspection.
     Kept,
 }
 
@@ -132,7 +132,7 @@ fn lock_lab_for_this_run() -> File {
     file
 }
 
-/// Returns the file that tells a lab of the tests from one that a person has started.
+/// Returns the marker file that distinguishes a lab started by tests from one started by hand.
 /// `lab/lab down` removes it with the hosts.
 fn tests_marker() -> PathBuf {
     directory().join("hosts/.started-by-tests")
@@ -215,12 +215,12 @@ impl Lab {
         }
     }
 
-    /// Notes that the next test can't rely on what is on the hosts.
+    /// Records that the next test can't rely on the hosts' state.
     pub fn mark_changed(&mut self) {
         self.state = HostsState::Unknown;
     }
 
-    /// Notes that the hosts have the healthy cluster with this name, for the next test to use.
+    /// Records that the hosts have the healthy cluster with this name, for the next test to use.
     pub fn mark_intact(&mut self, cluster: &'static str) {
         self.state = HostsState::Cluster(cluster);
     }

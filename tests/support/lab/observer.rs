@@ -1,4 +1,4 @@
-//! Polls a cluster from outside while it changes: which brokers answer, and which replicas are in
+//! Polls a cluster from outside while it changes: which brokers respond, and which replicas are in
 //! sync.
 
 use std::io;
@@ -24,13 +24,13 @@ pub struct Sample {
     pub at: u64,
     /// How long the poll took, in microseconds.
     pub took: u64,
-    /// Brokers whose port does not answer. Empty in a sample of the replicas.
+    /// Brokers whose port accepts no connection. Empty in a sample of the replicas.
     pub down: Vec<&'static str>,
     /// Brokers that the cluster has registered.
     pub registered: usize,
     /// Partitions without all their replicas in sync, as text.
     pub under_replicated: Vec<String>,
-    /// The smallest ISR of the topic's partitions; `None` if no broker answered.
+    /// The smallest ISR of the topic's partitions; `None` if no broker responded.
     pub smallest_isr: Option<usize>,
 }
 

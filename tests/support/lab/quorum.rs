@@ -1,6 +1,6 @@
 //! Checks that sdtd never stops a ZooKeeper voter while another voter is unavailable.
 //!
-//! Every server is polled every 200 ms. The answers are merged with the stops and starts in the
+//! Every server is polled every 200 ms. The results are merged with the stops and starts in the
 //! hosts' journals, and [`find_unsafe_stops`] checks that timeline.
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use crate::support::cli::Cli;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
-/// The age, in microseconds, after which a server's last answer proves nothing.
+/// The age, in microseconds, after which a server's last poll result is stale.
 const STALE_AFTER_MICROS: u64 = 2_000_000;
 const UNIT: &str = "zookeeper-server";
 /// The journal's message ids for a unit that is stopping, and one that has started
@@ -26,25 +26,26 @@ const UNIT: &str = "zookeeper-server";
 const STOPPING: &str = "de5b426a63be47a7b6ac3eaac82e2f6f";
 const STARTED: &str = "39f53479d3a045ac8e11786248231fbf";
 
-/// How far a server is up. Tests name the least that all other voters must be when one is stopped.
+/// A server's level of availability. A test names the minimum level that all other voters must
+/// have when a voter is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QuorumExpectation {
-    /// It does not answer.
+    /// The server does not respond.
     Nothing,
-    /// It answers, but has no quorum and serves no clients.
+    /// The server responds, but has no quorum and serves no clients.
     Waits,
-    /// It is a leader, a follower or standalone.
+    /// The server is a leader, a follower or standalone.
     Serves,
 }
 
 /// A change of a server's unit, or the result of a poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServerEvent {
-    /// Its unit began to stop, possibly for a restart.
+    /// The server's unit began to stop, possibly for a restart.
     Stopped,
-    /// Its unit was started.
+    /// The server's unit was started.
     Started,
-    /// It answered a poll that was sent at `asked`.
+    /// The result of a poll that was sent at the time `asked`.
     Polled {
         asked: u64,
         state: QuorumExpectation,
@@ -63,7 +64,7 @@ pub struct Entry {
 struct ServerState {
     state: QuorumExpectation,
     since: u64,
-    /// When it last answered, and when it was last stopped or started.
+    /// When the server's last poll completed, and when its unit was last stopped or started.
     heard: u64,
     changed: u64,
     stopped: bool,
@@ -152,7 +153,7 @@ pub fn find_unsafe_stops(entries: &[Entry], required: QuorumExpectation) -> Vec<
             ServerEvent::Polled { asked, state } => server.record_poll(*at, *asked, *state),
             ServerEvent::Started => (server.stopped, server.changed) = (false, *at),
             ServerEvent::Stopped => {
-                // Stopping a server that does not answer can't harm the quorum.
+                // Stopping a server that does not respond can't harm the quorum.
                 if server.is_voter && server.state > QuorumExpectation::Nothing {
                     let others = servers.iter();
                     let unavailable = others.filter_map(|(other, state)| {
@@ -189,12 +190,12 @@ fn is_up_at_next_poll(
     required: QuorumExpectation,
 ) -> bool {
     let due = at + u64::try_from((POLL_INTERVAL + POLL_TIMEOUT).as_micros()).unwrap_or_default();
-    let answers = later.iter().filter(|entry| entry.host == host);
-    let mut answers = answers.filter_map(|entry| match entry.event {
+    let polls = later.iter().filter(|entry| entry.host == host);
+    let mut polls = polls.filter_map(|entry| match entry.event {
         ServerEvent::Polled { asked, state } => Some((asked, state >= required)),
         _ => None,
     });
-    let next = answers.find(|(asked, up)| *asked >= at || *up);
+    let next = polls.find(|(asked, up)| *asked >= at || *up);
     next.is_some_and(|(asked, up)| up && asked <= due)
 }
 
@@ -266,7 +267,7 @@ fn poll_until_stopped(host: &'static str, stop: &AtomicBool) -> Vec<Entry> {
 }
 
 fn poll_server(host: &str) -> QuorumExpectation {
-    let answer = || -> std::io::Result<String> {
+    let request_status = || -> std::io::Result<String> {
         let at: SocketAddr = format!("{}:2181", address(host)).parse().unwrap();
         let mut stream = TcpStream::connect_timeout(&at, POLL_TIMEOUT)?;
         stream.set_read_timeout(Some(POLL_TIMEOUT))?;
@@ -275,7 +276,7 @@ fn poll_server(host: &str) -> QuorumExpectation {
         stream.read_to_string(&mut text)?;
         Ok(text)
     };
-    match answer() {
+    match request_status() {
         Ok(text) if text.contains("\nMode: ") => QuorumExpectation::Serves,
         Ok(text) if !text.is_empty() => QuorumExpectation::Waits,
         _ => QuorumExpectation::Nothing,
@@ -416,7 +417,7 @@ mod tests {
 
     #[test]
     fn a_crash_before_a_stop_is_reported_and_a_crash_after_it_is_not() {
-        // It comes back later, but the first poll after the stop still finds it down.
+        // Server `a` comes back later, but the first poll after the stop still finds it down.
         let died = build_timeline(&[
             (200, "a", polled(190, Nothing)),
             (300, "b", ServerEvent::Stopped),
@@ -447,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outdated_or_missing_poll_proves_nothing() {
+    fn stale_or_missing_poll_counts_as_unavailable() {
         let late = build_timeline(&[
             (100, "a", ServerEvent::Stopped),
             (150, "a", ServerEvent::Started),

@@ -3,15 +3,13 @@
 use std::fmt::Write as _;
 
 use sdtd_facts::{DirFact, FileFact, ListeningPort};
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::Problem;
-use sdtd_plan::check::CheckVerdict;
-use sdtd_plan::operations::start_stop::InstanceSelection;
-use sdtd_plan::planner;
-use sdtd_plan::records::removed_services::removed_service_notes;
-use sdtd_plan::transitions::version_advice::newer_versions;
-use sdtd_plan::view::plan_text::{PlanDetail, mask_plan, plan_text};
+use sdtd_plan::{
+    CheckVerdict, InstanceSelection, PlanDetail, host_checks, mask_plan, newer_versions, plan_text,
+    removed_service_notes,
+};
 use sdtd_plan_model::{Plan, Step, UnitChange};
+use sdtd_run::RunError;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::prepare::{DataRemoval, PackagePolicy, RequestedAction, prepare_plan};
 use sdtd_testkit::fake_host::{FakeHostState, StepFaultKind};
@@ -300,7 +298,7 @@ async fn maintain(simulator: &mut Simulator, words: &[&str], command: &str) -> S
             .iter()
             .map(|line| format!("{line}\n"))
             .collect(),
-        Err(failure) => format_failure(&failure),
+        Err(failure) => format_failure(failure),
     }
 }
 
@@ -377,14 +375,17 @@ async fn plan(simulator: &mut Simulator, detail: PlanDetail) -> String {
             simulator.event_log.extend([text.as_str(), json.as_str()]);
 
             // The text leaves out waves that only write records. Their order is what makes an
-            // interrupted run safe, so scenarios hold it too.
+            // interrupted run safe, so scenarios check the order too.
             let titles = planned.plan.waves.iter().map(|wave| wave.title.as_str());
             if detail == PlanDetail::Steps && titles.clone().any(|title| !text.contains(title)) {
-                return format!("{text}(all waves: {})\n", Vec::from_iter(titles).join("; "));
+                return format!(
+                    "{text}(all waves: {})\n",
+                    titles.collect::<Vec<_>>().join("; ")
+                );
             }
             text
         }
-        Err(failure) => format_failure(&failure),
+        Err(failure) => format_failure(failure),
     }
 }
 
@@ -392,7 +393,7 @@ async fn plan(simulator: &mut Simulator, detail: PlanDetail) -> String {
 async fn check(simulator: &mut Simulator) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
-    let checks = planner::host_checks(session.plan_input(&observed)).unwrap();
+    let checks = host_checks(session.plan_input(&observed)).unwrap();
     let passed = checks
         .iter()
         .filter(|c| c.verdict == CheckVerdict::Pass)
@@ -425,11 +426,11 @@ async fn apply_fixes(simulator: &mut Simulator) -> String {
 async fn deploy(simulator: &mut Simulator) -> String {
     match simulator.deploy().await {
         Ok(result) => summary(&result),
-        Err(failure) => format_failure(&failure),
+        Err(failure) => format_failure(failure),
     }
 }
 
-/// Runs a deploy that may stop all members at once, and need not end with a verified cluster.
+/// Runs a deploy that may stop all members together, and need not end with a verified cluster.
 async fn deploy_with_outage(simulator: &mut Simulator) -> String {
     let planned = simulator.plan().await.unwrap();
     simulator.observer.lock().unwrap().allows_shutdown = true;
@@ -454,9 +455,10 @@ async fn describe_removed_services(simulator: &Simulator) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
     let notes = removed_service_notes(session.plan_input(&observed));
-    match notes.is_empty() {
-        true => "none".to_owned(),
-        false => notes.iter().map(problem_text).collect(),
+    if notes.is_empty() {
+        "none".to_owned()
+    } else {
+        notes.iter().map(problem_text).collect()
     }
 }
 
@@ -489,7 +491,7 @@ async fn deploy_with_max_unavailable(simulator: &mut Simulator, text: &str) -> S
     allow_unavailable(simulator, usize::from(number));
     let output = deploy(simulator).await;
     simulator.observer.lock().unwrap().max_unavailable = 1;
-    simulator.roll = sdtd_plan::input::roll_options::RollOptions::default();
+    simulator.roll = sdtd_plan::RollOptions::default();
 
     let peak_unavailable = simulator.observer.lock().unwrap().peak_unavailable;
     assert!(
@@ -499,7 +501,8 @@ async fn deploy_with_max_unavailable(simulator: &mut Simulator, text: &str) -> S
     format!("{output}down at once: {peak_unavailable}\n")
 }
 
-fn format_failure(failure: &CommandFailure) -> String {
+fn format_failure(error: RunError) -> String {
+    let failure = sdtd::failure::CommandFailure::from(error);
     format!(
         "exit {}: {failure}",
         sdtd::exit_code::exit_code(failure.kind)
@@ -522,7 +525,7 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
     let request = simulator.request_for(action);
     let planned = match prepare_plan(&session, &request, PackagePolicy::OnlyName).await {
         Ok(planned) => planned,
-        Err(failure) => return format_failure(&failure),
+        Err(failure) => return format_failure(failure),
     };
 
     let lost: String = planned
@@ -547,7 +550,7 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
     simulator.observer.lock().unwrap().allows_shutdown = false;
     match result {
         Ok(result) => summary(&result) + &lost,
-        Err(failure) => format_failure(&failure),
+        Err(failure) => format_failure(failure),
     }
 }
 

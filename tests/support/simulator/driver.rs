@@ -1,4 +1,4 @@
-//! A fake Kafka driver whose answers follow from the state of the simulated cluster.
+//! A fake Kafka driver whose responses are derived from the state of the simulated cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -15,12 +15,11 @@ use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
-use sdtd_plan_model::service_change::{
-    LeaderElection, MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, TopicChange,
-    TopicSpec, VoterChange,
+use sdtd_plan_model::{
+    DynamicConfig, DynamicConfigDrift, InstanceView, LeaderElection, MoveBatch, MovedPartition,
+    ReplicaChange, ReplicationThrottle, ResourceChange, ServiceChange, TopicChange, TopicSpec,
+    VoterChange,
 };
-use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 use sdtd_testkit::fake_host::FakeCluster;
 
 use super::dynamic_config;
@@ -73,9 +72,10 @@ impl FakeDriver {
 
     fn probe_empty(&self, member: &InstanceView) -> ProbeAnswer {
         let holders = &self.services.lock().unwrap().holders;
-        match holders.contains(&member.id) {
-            true => ProbeAnswer::NotYet(format!("{} still holds something", member.id)),
-            false => ProbeAnswer::Yes(None),
+        if holders.contains(&member.id) {
+            ProbeAnswer::NotYet(format!("{} still holds something", member.id))
+        } else {
+            ProbeAnswer::Yes(None)
         }
     }
 
@@ -185,10 +185,11 @@ impl FakeDriver {
             ServiceChange::Replicas(ReplicaChange::Move(batch)) => {
                 for moved in &batch.moves {
                     let id: InstanceId = moved.topic.parse().unwrap();
-                    match moved.to.is_empty() {
-                        true => services.holders.remove(&id),
-                        false => services.holders.insert(id),
-                    };
+                    if moved.to.is_empty() {
+                        services.holders.remove(&id);
+                    } else {
+                        services.holders.insert(id);
+                    }
                 }
             }
             ServiceChange::Topic(TopicChange::Create(spec)) => {
@@ -281,9 +282,12 @@ impl ServiceDriver for FakeDriver {
 #[async_trait]
 impl HealthProbe for FakeDriver {
     async fn probe(&self, request: DriverRequest<'_>) -> ProbeAnswer {
-        let yes = |holds: bool, why: &str| match holds {
-            true => ProbeAnswer::Yes(Some(why.to_owned())),
-            false => ProbeAnswer::NotYet(format!("no {why}")),
+        let yes = |holds: bool, why: &str| {
+            if holds {
+                ProbeAnswer::Yes(Some(why.to_owned()))
+            } else {
+                ProbeAnswer::NotYet(format!("no {why}"))
+            }
         };
         match (request.action, request.member) {
             ("empty", Some(member)) => self.probe_empty(member),

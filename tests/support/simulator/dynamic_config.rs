@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use sdtd_catalog::DynamicKey;
-use sdtd_kafka::ConfigSource;
-use sdtd_kafka::dynamic_config::{
-    BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes,
+use sdtd_kafka::{
+    BrokerSetting, ConfigSource, DynamicConfigDecision, SettingAlteration, decide_changes,
 };
 use sdtd_model::id::HostName;
-use sdtd_plan_model::InstanceView;
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::{DynamicConfig, DynamicConfigDrift, InstanceView};
 use sdtd_testkit::fake_host::FakeCluster;
 
 use super::Simulator;

@@ -11,7 +11,7 @@ pub type EnsembleViews = BTreeMap<HostName, EnsembleView>;
 /// One member's view of the ensemble, including itself. With an empty list it is standalone.
 #[derive(Debug, Clone, Default)]
 pub struct EnsembleView {
-    /// Its own server id.
+    /// The member's own server id.
     pub number: Option<u32>,
     /// The host of each server id.
     pub list: BTreeMap<u32, HostName>,
@@ -84,8 +84,9 @@ pub fn leader(lists: &EnsembleViews, current: Option<&HostName>) -> Option<HostN
     incumbent.or_else(|| lists.keys().rfind(may)).cloned()
 }
 
-/// Whether a member follows the leader, which takes a majority of its list. If the leader has a
-/// quorum without it, the election is over and its own vote does not count (`FastLeaderElection`).
+/// Whether a member follows the leader, which requires a majority of the member's list. If the
+/// leader has a quorum without the member, the election is over and the member's own vote does not
+/// count (`FastLeaderElection`).
 pub fn follows(lists: &EnsembleViews, member: &HostName, leader: &HostName) -> bool {
     let Some(view) = lists.get(member) else {
         return false;

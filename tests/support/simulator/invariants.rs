@@ -40,7 +40,7 @@ pub fn assert_steps_match_plans(plans: &[&Plan], done: &[String], is_complete: b
     );
 }
 
-/// The state of all hosts, reduced to what must not depend on how it was reached.
+/// The part of the hosts' state that must not depend on the history of runs.
 #[derive(Debug, PartialEq)]
 pub struct ClusterSnapshot(BTreeMap<HostName, String>);
 

@@ -30,17 +30,14 @@ use sdtd_catalog::Catalog;
 use sdtd_driver::DriverRegistry;
 use sdtd_host::RemoteHost;
 use sdtd_inventory::{Cluster, Host, HostReplacement};
-use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
-use sdtd_plan::input::plan_options::SecurityAction;
-use sdtd_plan::input::roll_options::RollOptions;
-use sdtd_plan::transitions::migrations::postponed_migration_note;
+use sdtd_plan::{RollOptions, SecurityAction, postponed_migration_note};
 use sdtd_plan_model::Plan;
 use sdtd_run::apply::{
-    self, Answer, MaintenanceOutcome, MaintenanceTask, RollbackResult, RunOutcome, Verification,
+    Answer, MaintenanceOutcome, MaintenanceTask, RollbackResult, RunOutcome, Verification,
 };
 use sdtd_run::exec::{ExecutionReport, RelayPolicy};
 use sdtd_run::fleet::{Fleet, HostConnector, assign_local_roots};
@@ -49,7 +46,7 @@ use sdtd_run::prepare::{
     DeployOptions, PackagePolicy, PreparedPlan, Request, RequestedAction, prepare_plan,
 };
 use sdtd_run::verify::verify_cluster;
-use sdtd_run::{RunConfig, Session};
+use sdtd_run::{RunConfig, RunError, Session, apply};
 use sdtd_security::ClusterSecrets;
 use sdtd_testkit::CollectedEvents;
 use sdtd_testkit::fake_host::{FakeCluster, FakeHost, FakeHostState};
@@ -65,7 +62,7 @@ use step_observer::StepObserver;
 /// The id of every simulated run.
 const RUN_ID: &str = "simulated";
 
-/// Runs a future with Tokio's clock paused, so that sleeps return at once.
+/// Runs a future with Tokio's clock paused, so that sleeps return immediately.
 pub fn with_paused_time<T>(work: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().start_paused(true).build();
@@ -76,7 +73,7 @@ pub fn with_paused_time<T>(work: impl Future<Output = T>) -> T {
 pub struct Simulator {
     /// The hosts.
     pub world: Arc<Mutex<FakeCluster>>,
-    /// The services that run on them.
+    /// The services that run on the hosts.
     pub services: Arc<Mutex<SimulatedServices>>,
     /// Injects faults, and records violations of the invariants.
     pub observer: Arc<Mutex<StepObserver>>,
@@ -326,7 +323,7 @@ impl Simulator {
     }
 
     /// Plans twice, and asserts that both results are the same.
-    pub async fn plan(&mut self) -> Result<PreparedPlan, CommandFailure> {
+    pub async fn plan(&mut self) -> Result<PreparedPlan, RunError> {
         let (session, mut collected) = self.create_session();
         let request = self.request();
         let planned = prepare_plan(&session, &request, PackagePolicy::Fetch).await;
@@ -356,7 +353,7 @@ impl Simulator {
 
     /// Plans and applies, as `sdtd deploy` does, and asserts all invariants. A new run must find
     /// nothing to do afterwards.
-    pub async fn deploy(&mut self) -> Result<RunResult, CommandFailure> {
+    pub async fn deploy(&mut self) -> Result<RunResult, RunError> {
         let planned = self.plan().await?;
         let result = self.apply(planned).await?;
         if result.report.is_complete() {
@@ -372,7 +369,7 @@ impl Simulator {
 
     /// Like `deploy`, for tests with hundreds of runs: it plans only once, and relies on the run's
     /// own verification.
-    pub async fn deploy_fast(&mut self) -> Result<RunResult, CommandFailure> {
+    pub async fn deploy_fast(&mut self) -> Result<RunResult, RunError> {
         let result = self.deploy_unverified().await?;
         if result.report.is_complete() {
             match &result.verification {
@@ -389,7 +386,7 @@ impl Simulator {
 
     /// Deploys, and ignores how the verification ends. This is for hosts that several clusters
     /// share, which the simulated services can't tell apart.
-    pub async fn deploy_unverified(&mut self) -> Result<RunResult, CommandFailure> {
+    pub async fn deploy_unverified(&mut self) -> Result<RunResult, RunError> {
         self.run_request(&self.request(), &mut self.create_operator())
             .await
     }
@@ -399,7 +396,7 @@ impl Simulator {
         &mut self,
         request: &Request,
         operator: &mut SimulatedOperator,
-    ) -> Result<RunResult, CommandFailure> {
+    ) -> Result<RunResult, RunError> {
         let (session, mut collected) = self.create_session();
         let steps_before = self.world.lock().unwrap().done.len();
         let outcome = apply::apply(&session, request, operator).await;
@@ -408,10 +405,10 @@ impl Simulator {
     }
 
     /// Applies a plan that was made before, and asserts the invariants of a run.
-    pub async fn apply(&mut self, planned: PreparedPlan) -> Result<RunResult, CommandFailure> {
+    pub async fn apply(&mut self, planned: PreparedPlan) -> Result<RunResult, RunError> {
         let (session, mut collected) = self.create_session();
         if planned.observed.cluster.leaving_hosts().next().is_some() {
-            // The session that made the plan has connected to these.
+            // The session that made the plan has also connected to the leaving hosts.
             observe_reachable(&session.without_events()).await;
         }
 
@@ -440,7 +437,7 @@ impl Simulator {
         outcome: RunOutcome,
         operator: &SimulatedOperator,
         steps_before: usize,
-    ) -> Result<RunResult, CommandFailure> {
+    ) -> Result<RunResult, RunError> {
         let done = self.world.lock().unwrap().done[steps_before..].to_vec();
         self.assert_unlocked();
         if let Some(secrets) = &operator.committed {
@@ -503,7 +500,7 @@ impl Simulator {
     }
 
     /// Maintains hosts, as `sdtd maintain` does, and asserts all invariants.
-    pub async fn maintain(&mut self, hosts: &[&str], command: &str) -> Result<(), CommandFailure> {
+    pub async fn maintain(&mut self, hosts: &[&str], command: &str) -> Result<(), RunError> {
         let (session, mut collected) = self.create_session();
         let steps_before = {
             let world = self.world.lock().unwrap();
@@ -527,8 +524,8 @@ impl Simulator {
         self.assert_no_violations(&self.done);
         match outcome {
             MaintenanceOutcome::Done => self.assert_converged().await,
-            MaintenanceOutcome::NotBegun(failure) | MaintenanceOutcome::Incomplete(failure) => {
-                return Err(failure);
+            MaintenanceOutcome::NotBegun(error) | MaintenanceOutcome::Incomplete { error, .. } => {
+                return Err(error);
             }
             MaintenanceOutcome::Declined => unreachable!("the operator agrees to everything"),
         }
@@ -551,10 +548,7 @@ impl Simulator {
         assert!(
             next.plan.is_empty(),
             "the next plan is not empty:\n{}",
-            sdtd_plan::view::plan_text::plan_text(
-                &next.plan,
-                sdtd_plan::view::plan_text::PlanDetail::Full
-            )
+            sdtd_plan::plan_text(&next.plan, sdtd_plan::PlanDetail::Full)
         );
 
         self.assert_data_placed(&next.plan);
@@ -596,7 +590,7 @@ impl Simulator {
         self.replacement = Some((old, by));
     }
 
-    /// Adds a tiny package, such as `db-1.0`, to those of the operator.
+    /// Adds a tiny package, such as `db-1.0`, to the operator's package directory.
     pub fn add_package(&self, stem: &str) {
         let archive = packages::tar(&format!("{stem}/share/about"), stem);
         std::fs::write(self.packages.path().join(format!("{stem}.tar")), archive).unwrap();

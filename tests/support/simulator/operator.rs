@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
-use sdtd_model::error::CommandFailure;
 use sdtd_model::id::InstanceId;
 use sdtd_plan_model::Plan;
+use sdtd_run::OperatorError;
 use sdtd_run::apply::{Answer, Confirmation, Operator};
 use sdtd_security::ClusterSecrets;
 use sdtd_testkit::fake_host::FakeCluster;
@@ -48,11 +48,11 @@ impl Operator for SimulatedOperator {
         false
     }
 
-    async fn confirm(&mut self, _: Confirmation) -> Result<Answer, CommandFailure> {
+    async fn confirm(&mut self, _: Confirmation) -> Result<Answer, OperatorError> {
         Ok((self.reply)(&mut self.world.lock().unwrap()))
     }
 
-    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), CommandFailure> {
+    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), OperatorError> {
         self.committed = Some(secrets.clone());
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Simulated services: they take time to start, elect leaders, and answer probes.
+//! Simulated services: they take time to start, elect leaders, and respond to probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,15 +15,15 @@ const ENSEMBLE_FILE: &str = "/etc/zookeeper/zoo.cfg";
 const ENSEMBLE_UNIT: &str = "zookeeper-server";
 
 /// How many probes a service needs after its start to become ready.
-const WARM_UP: u32 = 3;
+const WARM_UP_PROBES: u32 = 3;
 
 /// A role of a simulated service.
 #[derive(Debug, Clone)]
 pub struct Role {
     pub service: String,
-    /// Its unit on every host.
+    /// The name of the role's unit, which is the same on every host.
     pub unit: String,
-    /// How many members it has.
+    /// The role's number of members.
     pub members: usize,
     pub ports: Vec<u16>,
     /// Whether a majority must be up.
@@ -33,11 +33,11 @@ pub struct Role {
 /// The state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
-    /// It does not run, or its host is off.
+    /// The member's unit is not running, or its host is off.
     Down,
-    /// It runs and does not answer yet.
+    /// The member is running, but does not respond yet.
     Starting,
-    /// It answers.
+    /// The member responds to requests.
     Up,
 }
 
@@ -46,15 +46,15 @@ pub enum Health {
 pub struct SimulatedServices {
     /// The roles of the inventory.
     pub roles: Vec<Role>,
-    /// What the names of all units begin with: the inventory's `prefix` and a dash, or nothing.
+    /// The prefix of all unit names: the inventory's `prefix` and a dash, or nothing.
     pub unit_prefix: String,
     /// The leader of each role, by unit.
     pub leaders: BTreeMap<String, HostName>,
     /// The host that becomes the leader when this unit is stopped on this host.
     pub moves: BTreeMap<(String, HostName), HostName>,
-    /// Units that run and never answer.
+    /// Units that run and never respond.
     pub mute: BTreeSet<(HostName, String)>,
-    /// Units that do not answer until the process with this pid is replaced.
+    /// Units that do not respond until the process with this pid is replaced.
     pub broken: BTreeMap<(HostName, String), Option<u32>>,
     /// Members that hold the only replica of something, with its description.
     pub alone: BTreeMap<InstanceId, String>,
@@ -68,7 +68,7 @@ pub struct SimulatedServices {
     pub voters: BTreeSet<InstanceId>,
     /// Hosts that were replaced. Their units do not count as down.
     pub replaced_hosts: BTreeSet<HostName>,
-    /// The units of removed roles, which may all stop at once.
+    /// The units of removed roles, which may all stop simultaneously.
     pub retired: BTreeSet<String>,
     /// The units of removed services.
     pub removed: BTreeSet<String>,
@@ -174,9 +174,9 @@ impl SimulatedServices {
             self.started_with.insert(key.clone(), file);
         }
 
-        let entry = self.started.entry(key).or_insert((pid, WARM_UP));
+        let entry = self.started.entry(key).or_insert((pid, WARM_UP_PROBES));
         if entry.0 != pid {
-            *entry = (pid, WARM_UP);
+            *entry = (pid, WARM_UP_PROBES);
         }
         if is_probe {
             entry.1 = entry.1.saturating_sub(1);
@@ -188,7 +188,7 @@ impl SimulatedServices {
         }
     }
 
-    /// Whether a unit will never answer, however long one waits.
+    /// Whether a unit is muted or broken, so that it never becomes ready.
     pub fn is_broken(&self, world: &FakeCluster, host: &HostName, unit: &str) -> bool {
         let key = (host.clone(), unit.to_owned());
         let pid = world.hosts[host].units[unit].pid;
@@ -263,7 +263,7 @@ impl SimulatedServices {
         Some(leader)
     }
 
-    /// Returns a port's response to a request, or `None` if nothing answers there.
+    /// Returns a port's response to a request, or `None` if no ready service listens there.
     pub fn answer(
         &mut self,
         world: &FakeCluster,

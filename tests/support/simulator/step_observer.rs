@@ -31,9 +31,9 @@ pub struct StepObserver {
     pub stop: StopSignal,
     /// Whether members go down on purpose, as in `stop` and `destroy`.
     pub allows_shutdown: bool,
-    /// How many members of a role may be down at once.
+    /// How many members of a role may be down at the same time.
     pub max_unavailable: usize,
-    /// The most members of a role that were down at once.
+    /// The highest number of a role's members that were down at the same time.
     pub peak_unavailable: usize,
     /// The invariants that were violated.
     pub violations: Vec<String>,
@@ -64,7 +64,8 @@ impl StepObserver {
         lists.remove(host);
         let serves = ensemble::leader(&lists, None).is_some();
         let leads = services.leaders.get(unit).cloned();
-        // They elect a leader at once if they can. Otherwise the previous leader is forgotten.
+        // The remaining members elect a leader immediately if they have a quorum. Otherwise the
+        // previous leader is forgotten.
         match ensemble::leader(&lists, leads.as_ref()) {
             Some(next) => _ = services.leaders.insert(unit.to_owned(), next),
             None => _ = services.leaders.remove(unit),
@@ -75,7 +76,7 @@ impl StepObserver {
         }
     }
 
-    /// Starts a run, and notes how many members of each role are up.
+    /// Starts a run, and records how many members of each role are up.
     pub fn begin(&mut self, world: &FakeCluster, services: &mut SimulatedServices) {
         self.steps_started = 0;
         self.violations.clear();
@@ -195,7 +196,7 @@ impl StepObserver {
             services.leaders.insert(unit.to_owned(), next);
         }
         if services.is_broken(world, host, unit) {
-            // It was not serving, so stopping it reduces no availability.
+            // The unit was not serving, so stopping it reduces no availability.
             return;
         }
 

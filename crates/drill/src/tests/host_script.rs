@@ -1,7 +1,8 @@
-//! What `host.sh` does to a host, in each shell that it may have: with tools that only write down what they are asked.
+//! Tests of `host.sh` in each shell that a host may have, with fake tools that log their calls.
 //!
-//! Faults that need root or real services are in the lab (`tests/lab/drill.rs`): a network that is really cut, and a
-//! disk that is filled (`begin_disk`, `hold`, `end_disk`). Faults of processes without systemd are tested in `drill_host.rs`.
+//! Faults that need root or real services are in the lab (`tests/lab/drill.rs`): a real
+//! network cut, and a full disk (`begin_disk`, `keep_disk_full`, `end_disk`).
+//! Faults of processes without systemd are tested in `drill_host.rs`.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
@@ -10,10 +11,10 @@ use sdtd_testkit::{ScriptOutput, ShellTest};
 
 const SIGTERM: i32 = 15;
 
-/// Writes a call of the script for a host that runs systemd.
+/// Returns `host.sh` followed by `call`, for a host that runs systemd.
 fn script(test: &ShellTest, id: &str, call: &str) -> String {
     let text = include_str!("../host.sh").replace("/run/systemd/system", &test.path_text("run"));
-    // Only programs of the test, not those of this machine.
+    // The script must find the test's fake tools only, and not the real ones in /sbin.
     let text = text.replace("PATH=$PATH:/usr/sbin:/sbin\n", "");
     let at = test.folder().display();
     format!("dir='{at}/kept/x' id={id} units='' state='{at}/state'\n{text}\n{call}\n")
@@ -23,14 +24,15 @@ fn call(test: &ShellTest, call: &str) -> ScriptOutput {
     test.run(&script(test, "a", call))
 }
 
-/// A `systemctl` that knows the process of a unit by the file `pid-UNIT`, and says that a unit is active where that is
-/// there.
+/// A fake `systemctl` that reads a unit's PID from the file `pid-UNIT`. A unit is active if that
+/// file exists.
 const SYSTEMCTL: &str = "cd \"${0%/*}\" || exit\nfor last; do :; done\nunit=${last%.service}\n\
     case $1 in\n  show) cat \"pid-$unit\" 2>/dev/null || echo 0 ;;\n\
     is-active) [ -e \"pid-$unit\" ] ;;\n\
     *) echo \"$*\" >>asked; [ \"$unit\" != stuck ] ;;\nesac";
 
-/// Starts a process for each unit, calls the script, and returns what `systemctl` was asked, and which processes are left.
+/// Starts a process for each unit and calls the script. Returns whether the script succeeded, the
+/// calls of `systemctl`, and the number of surviving processes.
 fn on_running_units(test: &ShellTest, units: &[&str], text: &str) -> (bool, Vec<String>, usize) {
     test.write_program("systemctl", SYSTEMCTL);
     let _ = fs::remove_file(test.path("asked"));
@@ -59,7 +61,7 @@ fn on_running_units(test: &ShellTest, units: &[&str], text: &str) -> (bool, Vec<
 
 #[test]
 fn units_of_systemd_are_stopped_killed_and_started_again() {
-    // The call, whether it succeeds, what systemctl is asked, and how many of two processes are left.
+    // The call, whether it succeeds, the systemctl calls, and how many of two processes survive.
     let cases: [(&str, bool, &[&str], usize); 7] = [
         ("begin_kill one two", true, &[], 0),
         ("begin_kill gone", false, &[], 2),
@@ -70,7 +72,7 @@ fn units_of_systemd_are_stopped_killed_and_started_again() {
             2,
         ),
         ("begin_stop stuck two", false, &["stop stuck.service"], 2),
-        // Those that systemd has brought back by itself are left alone.
+        // Units that systemd has already restarted are left alone.
         ("end_kill one two", true, &[], 2),
         (
             "end_stop one gone",
@@ -103,7 +105,7 @@ fn units_of_systemd_are_stopped_killed_and_started_again() {
 }
 
 #[test]
-fn a_host_without_power_brings_no_unit_back_until_it_has_it_again() {
+fn power_off_disables_automatic_restarts_until_reverted() {
     const RELOAD: &str = "daemon-reload";
     for test in ShellTest::in_each_shell() {
         test.write("run/two.service.d/theirs.conf", "");
@@ -126,13 +128,13 @@ fn a_host_without_power_brings_no_unit_back_until_it_has_it_again() {
     }
 }
 
-/// An `ip` whose rules are lines of a file, one for each kind of address.
+/// A fake `ip` that keeps its rules as lines, in one file per address family.
 const IP: &str = "cd \"${0%/*}\" || exit\nfile=rules4\n[ \"$1\" != -6 ] || { shift; file=rules6; }\n\
     case $2 in\n  add) shift 2; [ ! -e full ] || exit 1; echo \"$*\" >>$file ;;\n\
     del) [ -s $file ] && sed -i 1d $file ;;\nesac";
 
 #[test]
-fn a_network_is_cut_and_whole_again_with_and_without_nftables() {
+fn network_is_cut_and_restored_with_and_without_nftables() {
     let rules = "pref 29874 ipproto 6 sport 9092 blackhole\npref 29874 ipproto 6 sport 2181 blackhole\n\
                  pref 29874 ipproto 6 dport 9093 blackhole\n";
     for mut test in ShellTest::in_each_shell() {
@@ -175,13 +177,13 @@ fn a_network_is_cut_and_whole_again_with_and_without_nftables() {
 }
 
 #[test]
-fn one_of_two_drills_makes_its_fault_on_a_host() {
+fn only_one_concurrent_drill_injects_a_fault() {
     for mut test in ShellTest::in_each_shell() {
-        // Without it the timer is a process of the script.
+        // Without systemd-run, the timer is a background process of the script.
         test.hide_tools(&["systemd-run"]);
-        // As what ends a fault does: it writes its number and waits.
+        // Like the real revert script, this one writes its PID and sleeps.
         let keep = |id: &str| {
-            let text = "keep 600 <<'END'\necho $$ >\"${0%/*}/timer\"; exec sleep \"$1\"\nEND";
+            let text = "arm_revert 600 <<'END'\necho $$ >\"${0%/*}/timer\"; exec sleep \"$1\"\nEND";
             script(&test, id, text)
         };
         let outputs = test.run_at_once(&["a", "b", "c"].map(keep));
@@ -190,14 +192,17 @@ fn one_of_two_drills_makes_its_fault_on_a_host() {
         assert_eq!(won.iter().filter(|won| **won).count(), 1, "{case}");
         let winner = ["a", "b", "c"][won.iter().position(|won| *won).unwrap()];
         assert_eq!(test.read("kept/x/id").trim(), winner, "{case}");
-        let late = call(&test, "keep 600 </dev/null");
+        let late = call(&test, "arm_revert 600 </dev/null");
         assert!(
             late.stdout
                 .contains("the fault of another drill is still active")
         );
         let timer = test.read("kept/x/timer");
         fs::write(test.path("kept/x/end"), "exit 0\n").unwrap();
-        assert!(call(&test, "lift").stdout.contains("@lifted"), "{case}");
+        assert!(
+            call(&test, "revert_fault").stdout.contains("@lifted"),
+            "{case}"
+        );
         assert!(!test.path("kept/x").exists(), "{case}");
         let is_running = || fs::read_to_string(format!("/proc/{}/stat", timer.trim()));
         let ended = (0..6000).any(|_| {
@@ -209,10 +214,10 @@ fn one_of_two_drills_makes_its_fault_on_a_host() {
 }
 
 #[test]
-fn a_fault_is_ended_once_and_by_its_own_drill() {
-    let turn = "turn '' && echo mine";
+fn revert_is_claimed_once_and_only_for_the_own_fault() {
+    let turn = "claim_revert '' && echo mine";
     for test in ShellTest::in_each_shell() {
-        // No fault is kept, then that of another drill.
+        // First there is no active fault, then the fault of another drill.
         assert!(!call(&test, turn).is_success(), "{}", test.shell_name());
         test.write("kept/x/id", "b\n");
         assert!(!call(&test, turn).is_success(), "{}", test.shell_name());
@@ -224,9 +229,9 @@ fn a_fault_is_ended_once_and_by_its_own_drill() {
 }
 
 #[test]
-fn what_was_kept_by_a_drill_that_was_cut_off_is_lifted() {
+fn fault_of_an_interrupted_drill_is_reverted() {
     let cases: [(&[&str], &str); 5] = [
-        // It was cut off before it wrote what ends the fault, and while it ended it.
+        // The drill was interrupted before it stored the revert script, or during the revert.
         (&[], "@lifted\n"),
         (&["id"], "@lifted\n"),
         (&["end"], "ended\n@lifted\n"),
@@ -235,7 +240,12 @@ fn what_was_kept_by_a_drill_that_was_cut_off_is_lifted() {
     ];
     for test in ShellTest::in_each_shell() {
         test.write_program("sleep", "exit 0");
-        assert_eq!(call(&test, "lift").stdout, "", "{}", test.shell_name());
+        assert_eq!(
+            call(&test, "revert_fault").stdout,
+            "",
+            "{}",
+            test.shell_name()
+        );
         for (files, said) in cases {
             fs::create_dir_all(test.path("kept/x")).unwrap();
             for file in files {
@@ -245,7 +255,7 @@ fn what_was_kept_by_a_drill_that_was_cut_off_is_lifted() {
                     None => _ = test.write(&format!("kept/x/{file}"), end),
                 }
             }
-            let out = call(&test, "lift");
+            let out = call(&test, "revert_fault");
             assert_eq!(out.stdout, said, "{}: {files:?}", test.shell_name());
             assert!(!test.path("kept/x").exists());
         }

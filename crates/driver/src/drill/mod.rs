@@ -55,7 +55,7 @@ pub struct LoadSpec {
     pub replication: Option<i16>,
     /// Messages per second, over all partitions.
     pub rate: u32,
-    /// The size of a message in bytes. Messages are longer if their unique part does not fit.
+    /// The size of a message in bytes. A message is longer if its ID and checksum do not fit.
     pub size: usize,
     /// The file that records every acknowledgement. It must not exist yet.
     pub record: PathBuf,
@@ -112,7 +112,7 @@ pub struct LoadSummary {
     pub took_ms: u64,
 }
 
-/// What a finished load is judged by.
+/// The parameters for checking a finished load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadCheck {
     /// The record of the finished load.
@@ -132,9 +132,9 @@ pub struct LoadCheck {
 /// the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimeWindow {
-    /// Its start.
+    /// The start of the period.
     pub from: u64,
-    /// Its end.
+    /// The end of the period.
     pub to: u64,
 }
 
@@ -232,16 +232,16 @@ pub struct LoadPhase {
     pub reader_pause_ms: u64,
 }
 
-/// What the consumer received while the load ran.
+/// The results of the concurrent consumer, which reads while the load runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConcurrentReadResult {
-    /// How many messages it received.
+    /// How many messages the consumer received.
     pub seen: u64,
-    /// Positions of acknowledged messages that it passed without receiving them.
+    /// Positions of acknowledged messages that the consumer skipped.
     pub skipped: Vec<TopicPosition>,
-    /// Positions at which it received a message that is no longer there.
+    /// Positions at which the consumer received a message that is no longer there.
     pub changed: Vec<TopicPosition>,
-    /// How often its offset did not exist or it failed otherwise, so that it had to start again.
+    /// How often the consumer had to restart, after an out-of-range offset or another fatal error.
     pub resets: u64,
 }
 

@@ -1,5 +1,4 @@
-//! The record of a load: a file with one JSON object on each line. Nothing in it counts before it
-//! is on the disk.
+//! The record of a load: a JSON Lines file. An entry only counts once it is synced to disk.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -12,11 +11,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// The version of the record's format.
-const FORMAT: u32 = 1;
-/// How long an entry waits for others to be written to disk together.
-const GROUP: Duration = Duration::from_millis(20);
-/// How many entries are written together at most.
-const MOST: usize = 256;
+const FORMAT_VERSION: u32 = 1;
+/// How long an entry waits for others, so that they share one sync (group commit).
+const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(20);
+/// The maximum number of entries in one group commit.
+const MAX_GROUP_ENTRIES: usize = 256;
 
 /// The first line of a load's record: the parameters from which all its messages can be
 /// reconstructed.
@@ -44,7 +43,7 @@ impl LoadRecordHeader {
     #[must_use]
     pub fn new(run: String, topic: String, partitions: i32, (rate, size): (u32, usize)) -> Self {
         Self {
-            v: FORMAT,
+            v: FORMAT_VERSION,
             run,
             topic,
             partitions,
@@ -61,53 +60,53 @@ impl LoadRecordHeader {
 pub enum LoadRecordEntry {
     /// A message was acknowledged.
     Ack {
-        /// Its partition.
+        /// The message's partition.
         p: i32,
-        /// Its offset; negative if the server only confirmed that it has the message already.
+        /// The message's offset; negative if the server only confirmed that it is a duplicate.
         o: i64,
-        /// Its sequence number.
+        /// The message's sequence number.
         s: u64,
-        /// When it was sent.
+        /// When the message was sent.
         sent: u64,
-        /// When it was acknowledged.
+        /// When the message was acknowledged.
         at: u64,
     },
     /// A message was not acknowledged in time, or refused. It may be stored or not.
     Unsure {
-        /// Its partition.
+        /// The message's partition.
         p: i32,
-        /// Its sequence number.
+        /// The message's sequence number.
         s: u64,
-        /// When it was sent.
+        /// When the message was sent.
         sent: u64,
-        /// When it was given up.
+        /// When the producer gave up on the message.
         at: u64,
-        /// Why it was not acknowledged.
+        /// Why the message was not acknowledged.
         why: String,
     },
     /// The concurrent consumer received a message.
     Read {
-        /// Its partition.
+        /// The message's partition.
         p: i32,
-        /// Its offset.
+        /// The message's offset.
         o: i64,
-        /// Its sequence number; `None` if it is not an intact message of a drill.
+        /// The message's sequence number; `None` if it is not an intact message of a drill.
         s: Option<u64>,
-        /// When it was received.
+        /// When the message was received.
         at: u64,
     },
     /// The concurrent consumer failed, for example because its offset does not exist, and starts
     /// again.
     Reset {
-        /// When it failed.
+        /// When the consumer failed.
         at: u64,
         /// The error.
         why: String,
     },
     /// The load ended, by itself or because it was stopped.
     End {
-        /// When it stopped sending. Outstanding acknowledgements and the consumer were still waited
-        /// for.
+        /// When the producer stopped sending. Outstanding acknowledgements and the consumer were
+        /// still waited for.
         at: u64,
     },
 }
@@ -131,7 +130,7 @@ impl LoadRecordEntry {
 pub struct LoadRecord {
     /// The parameters of the load.
     pub header: LoadRecordHeader,
-    /// Its events in order.
+    /// The load's events, in order.
     pub entries: Vec<LoadRecordEntry>,
 }
 
@@ -146,7 +145,7 @@ impl LoadRecord {
         file.read_line(&mut line)?;
         let header: LoadRecordHeader = serde_json::from_str(&line)
             .map_err(|e| line_error(1, &format!("the first line is not valid: {e}")))?;
-        if header.v != FORMAT {
+        if header.v != FORMAT_VERSION {
             return Err(line_error(1, &format!("format {} is unknown", header.v)));
         }
 
@@ -202,9 +201,9 @@ pub fn create_record_file(path: &Path, header: &LoadRecordHeader) -> io::Result<
     file.write_all(&to_json_line(header)?)?;
     file.sync_all()?;
 
-    // The name as well: a record that is gone after a power cut would prove nothing.
-    let folder = path.parent().filter(|p| !p.as_os_str().is_empty());
-    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+    // Sync the directory too: otherwise a power cut could lose the whole file.
+    let directory = path.parent().filter(|p| !p.as_os_str().is_empty());
+    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
     Ok(file)
 }
 
@@ -240,8 +239,8 @@ fn append_groups(
     Ok(())
 }
 
-fn to_json_line(what: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut bytes = serde_json::to_vec(what)?;
+fn to_json_line(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut bytes = serde_json::to_vec(value)?;
     bytes.push(b'\n');
     Ok(bytes)
 }
@@ -249,8 +248,8 @@ fn to_json_line(what: &impl Serialize) -> io::Result<Vec<u8>> {
 /// Waits for an entry and collects more for up to 20 ms; `None` when all senders are dropped.
 fn next_group(entries: &Receiver<LoadRecordEntry>) -> Option<Vec<LoadRecordEntry>> {
     let mut group = vec![entries.recv().ok()?];
-    let until = std::time::Instant::now() + GROUP;
-    while group.len() < MOST {
+    let until = std::time::Instant::now() + GROUP_COMMIT_DELAY;
+    while group.len() < MAX_GROUP_ENTRIES {
         match entries.recv_timeout(until.saturating_duration_since(std::time::Instant::now())) {
             Ok(entry) => group.push(entry),
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,

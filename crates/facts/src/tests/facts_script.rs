@@ -1,4 +1,4 @@
-//! What hosts answer to `facts.sh`, in each shell that a host may have, as the parser reads it.
+//! Tests of `facts.sh` together with its parser, in each shell that a host may have.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use sdtd_testkit::ShellTest;
 
 use crate::{DirFact, DiskSpace, FactsRequest, HostFacts, PathClaim, parse_facts};
 
-/// A request that asks for nothing yet; units are kept by pid files.
+/// Returns an empty request for a host whose units run with pid files.
 fn request(test: &ShellTest) -> FactsRequest {
     FactsRequest {
         state: test.path_text("sdtd/own"),
@@ -19,7 +19,7 @@ fn request(test: &ShellTest) -> FactsRequest {
     }
 }
 
-/// Runs a script and parses its answer.
+/// Runs a script and parses its output.
 fn facts_of_script(test: &ShellTest, script: &str) -> HostFacts {
     let out = test.run(script);
     let facts = parse_facts(&out.stdout);
@@ -31,7 +31,7 @@ fn collect_facts(test: &ShellTest, request: &FactsRequest) -> HostFacts {
 }
 
 #[test]
-fn files_are_told_as_they_are_whatever_their_names_and_texts() {
+fn files_with_special_names_and_contents_are_reported_exactly() {
     let names = [
         "plain",
         "two words",
@@ -78,12 +78,12 @@ fn files_are_told_as_they_are_whatever_their_names_and_texts() {
 }
 
 #[test]
-fn a_file_that_vanishes_meanwhile_takes_no_other_with_it() {
+fn vanished_file_does_not_prevent_reading_the_others() {
     for test in ShellTest::in_each_shell() {
         for name in ["a", "b", "c"] {
             test.write(name, "text\n");
         }
-        // As if another cluster were removed right after its files were looked at.
+        // As if another cluster were removed right after the `stat` of its files.
         let stat = "PATH=/usr/bin:/bin stat \"$@\"\nrm -f \"${0%/*}/a\"";
         test.write_program("stat", stat);
         let request = FactsRequest {
@@ -99,7 +99,7 @@ fn a_file_that_vanishes_meanwhile_takes_no_other_with_it() {
 }
 
 #[test]
-fn paths_disks_and_users_are_told() {
+fn paths_disks_and_users_are_reported() {
     for test in ShellTest::in_each_shell() {
         test.write("a file", "one\n");
         symlink("it's 'there'", test.path("link")).unwrap();
@@ -129,7 +129,7 @@ fn paths_disks_and_users_are_told() {
 }
 
 #[test]
-fn space_is_told_of_devices_with_blanks_and_never_of_another_path() {
+fn df_output_allows_spaces_and_is_never_matched_to_a_wrong_path() {
     let df = "echo Filesystem; echo '//nas/disk 1 4096 1024 3072 25% /mnt/disk 1'";
     for test in ShellTest::in_each_shell() {
         test.write_program("df", df);
@@ -143,7 +143,7 @@ fn space_is_told_of_devices_with_blanks_and_never_of_another_path() {
         };
         let facts = collect_facts(&test, &request);
         assert_eq!(facts.disks, [("/".to_owned(), space)].into());
-        // One of two paths has no line.
+        // `df` prints no line for one of the two paths.
         request.disks.insert("/proc".to_owned());
         let facts = collect_facts(&test, &request);
         assert!(facts.disks.is_empty(), "{}", test.shell_name());
@@ -151,7 +151,7 @@ fn space_is_told_of_devices_with_blanks_and_never_of_another_path() {
 }
 
 #[test]
-fn a_folder_is_empty_if_nothing_but_what_a_fresh_disk_has_is_in_it() {
+fn directory_with_only_lost_and_found_is_empty() {
     let cases = [
         (":", true),
         ("mkdir d/lost+found", true),
@@ -178,7 +178,7 @@ fn a_folder_is_empty_if_nothing_but_what_a_fresh_disk_has_is_in_it() {
 }
 
 #[test]
-fn files_of_others_are_read_through_links() {
+fn shared_files_are_read_through_symlinks() {
     for test in ShellTest::in_each_shell() {
         test.write("real", "one\n");
         symlink("real", test.path("link")).unwrap();
@@ -207,9 +207,9 @@ fn write_unit(test: &ShellTest, folder: &str, cluster: &str, tree: &str) {
 }
 
 #[test]
-fn other_clusters_are_told_with_the_packages_that_they_run_from() {
+fn other_clusters_are_reported_with_their_packages() {
     for test in ShellTest::in_each_shell() {
-        // A name that means something else where patterns are read.
+        // A name with regex and glob metacharacters.
         let folder = "c++ [x\\y";
         for tree in ["a-1-x", "a-1-y", "b-2-z"] {
             fs::create_dir_all(test.path(&format!("{folder}/store/{tree}"))).unwrap();
@@ -239,7 +239,7 @@ fn other_clusters_are_told_with_the_packages_that_they_run_from() {
 }
 
 #[test]
-fn a_unit_kept_by_a_pid_file_is_told_with_its_process() {
+fn pid_file_unit_is_reported_with_its_process() {
     for test in ShellTest::in_each_shell() {
         let own = std::process::id();
         for (unit, ctl) in [
@@ -269,14 +269,14 @@ fn a_unit_kept_by_a_pid_file_is_told_with_its_process() {
     }
 }
 
-/// What `systemctl show` prints: the units are apart by an empty line, and the last one has none.
+/// A fake `systemctl show`: an empty line separates the units, and none follows the last unit.
 const SYSTEMCTL: &str = "[ \"$1\" = show ] || exit 1\ncat <<'END'\n\
 Id=runs.service\nMainPID=1\nNRestarts=2\nActiveState=active\nUnitFileState=enabled\n\n\
 MainPID=0\nNRestarts=0\nActiveState=inactive\nUnitFileState=\nId=missing.service\n\n\
 Id=loops.service\nMainPID=0\nActiveState=activating\nUnitFileState=disabled\nNRestarts=9\nEND";
 
 #[test]
-fn units_of_systemd_are_told_as_it_knows_them() {
+fn systemd_unit_states_are_reported() {
     for test in ShellTest::in_each_shell() {
         test.write_program("systemctl", SYSTEMCTL);
         let store = test.path_text("store");
@@ -328,7 +328,7 @@ fn units_of_systemd_are_told_as_it_knows_them() {
 }
 
 #[test]
-fn who_listens_is_told_with_and_without_the_tool_for_it() {
+fn listening_ports_are_reported_with_and_without_ss() {
     sdtd_testkit::require_programs(&["ss"]);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -343,15 +343,19 @@ fn who_listens_is_told_with_and_without_the_tool_for_it() {
             };
             let facts = collect_facts(&test, &request);
             let mut all = facts.listening.iter();
-            let found = all.find(|one| one.port == port);
+            let found = all.find(|listening| listening.port == port);
             let case = format!("{}, ss: {has_ss}", test.shell_name());
-            assert_eq!(found.map(|one| &*one.address), Some("127.0.0.1"), "{case}");
+            assert_eq!(
+                found.map(|listening| &*listening.address),
+                Some("127.0.0.1"),
+                "{case}"
+            );
         }
     }
 }
 
 #[test]
-fn a_host_without_some_tools_still_answers() {
+fn facts_are_collected_without_optional_tools() {
     for mut test in ShellTest::in_each_shell() {
         test.hide_tools(&["getent", "ss", "dpkg", "getconf", "df"]);
         let request = FactsRequest {
@@ -366,7 +370,7 @@ fn a_host_without_some_tools_still_answers() {
     }
 }
 
-/// Returns what a host with these lines in the place of its `getent` knows of these names.
+/// Resolves names with the script `getent` as a fake. Returns `looks_up` and the addresses.
 fn look_up(test: &ShellTest, getent: &str, names: &[&str]) -> (bool, Vec<(String, String)>) {
     test.write_program("getent", getent);
     let request = FactsRequest {
@@ -380,8 +384,8 @@ fn look_up(test: &ShellTest, getent: &str, names: &[&str]) -> (bool, Vec<(String
 }
 
 #[test]
-fn names_that_are_all_known_cost_one_call_and_those_that_are_not_are_missing() {
-    // As glibc's: the first line of each has its canonical name, whatever it was asked for.
+fn names_resolve_in_one_call_and_unknown_names_are_omitted() {
+    // Like glibc's getent: each result's first line has the canonical name, not the queried one.
     let getent = |unknown: &str| {
         format!(
             r#"[ "$1" = ahostsv4 ] || exit 2

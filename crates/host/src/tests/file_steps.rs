@@ -1,4 +1,4 @@
-//! What the steps that write files, links and kernel settings do, in each shell that a host may have.
+//! Tests of the steps that write files, symlinks and sysctls, in each shell that a host may have.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -24,15 +24,15 @@ fn file_step(test: &ShellTest, before: Option<&str>, owner: Option<&str>) -> Ste
 }
 
 #[test]
-fn a_file_is_only_replaced_if_it_is_what_the_plan_was_made_for() {
-    // What the plan was made for, what is there, and the answer.
+fn file_changed_since_the_plan_is_not_replaced() {
+    // The content that the plan saw, the actual content, and the expected status.
     let cases = [
         (None, None, CHANGED),
         (None, Some("theirs\n"), STALE),
         (Some("old\n"), Some("old\n"), CHANGED),
         (Some("old\n"), Some("old"), STALE),
         (Some("old\n"), None, STALE),
-        // A run was cut off after it had written the file.
+        // A run was interrupted after it had written the file.
         (Some("old\n"), Some("new\n"), CHANGED),
         (None, Some("new\n"), CHANGED),
     ];
@@ -42,11 +42,11 @@ fn a_file_is_only_replaced_if_it_is_what_the_plan_was_made_for() {
             if let Some(text) = there {
                 test.write("etc/a b/file", text);
             }
-            // What a run left that was cut off.
+            // A staged file that an interrupted run has left.
             test.write("etc/a b/file.sdtd-new", "half");
             let steps = [file_step(&test, before, None)];
-            let (answers, said) = run_steps(&test, &steps);
-            let case = format!("{}: {before:?}, {there:?}: {said}", test.shell_name());
+            let (answers, stderr) = run_steps(&test, &steps);
+            let case = format!("{}: {before:?}, {there:?}: {stderr}", test.shell_name());
             assert_eq!(answers, [answer], "{case}");
             let is_written = answer == CHANGED;
             let text = if is_written {
@@ -65,7 +65,7 @@ fn a_file_is_only_replaced_if_it_is_what_the_plan_was_made_for() {
 }
 
 #[test]
-fn a_file_belongs_to_its_owner_before_it_has_its_name() {
+fn file_is_chowned_before_the_rename() {
     for test in ShellTest::in_each_shell() {
         test.write_program("id", "[ \"$1 $2\" = '-gn svc' ] && echo services");
         let chown = "echo \"$1 $2 ${3##*/} $(stat -c %a \"$3\")\" >>\"${0%/*}/asked\"\n[ ! -e \"${0%/*}/refuses\" ]";
@@ -82,8 +82,8 @@ fn a_file_belongs_to_its_owner_before_it_has_its_name() {
 }
 
 #[test]
-fn a_link_takes_only_the_place_that_the_plan_was_made_for() {
-    // Where the link led before, what is there, and the answer.
+fn symlink_changed_since_the_plan_is_not_replaced() {
+    // The target that the plan saw, the actual target, and the expected status.
     let cases = [
         (None, "", CHANGED),
         (None, "new", CHANGED),
@@ -112,8 +112,8 @@ fn a_link_takes_only_the_place_that_the_plan_was_made_for() {
                 before: before.map(str::to_owned),
                 to: "new".to_owned(),
             };
-            let (answers, said) = run_steps(&test, &[step]);
-            let case = format!("{}: {before:?}, {there:?}: {said}", test.shell_name());
+            let (answers, stderr) = run_steps(&test, &[step]);
+            let case = format!("{}: {before:?}, {there:?}: {stderr}", test.shell_name());
             assert_eq!(answers, [answer], "{case}");
             let leads_to = fs::read_link(&link).unwrap_or_default();
             let expected = match (answer, there) {
@@ -128,7 +128,7 @@ fn a_link_takes_only_the_place_that_the_plan_was_made_for() {
 }
 
 #[test]
-fn a_kernel_setting_is_only_changed_if_it_is_what_the_plan_was_made_for() {
+fn sysctl_changed_since_the_plan_is_not_written() {
     let cases = [
         (Some("60"), CHANGED, "1"),
         (Some("1"), "@sdtd 1 ok", "1"),
@@ -156,8 +156,8 @@ fn a_kernel_setting_is_only_changed_if_it_is_what_the_plan_was_made_for() {
 }
 
 #[test]
-fn a_rule_for_sudo_is_only_put_in_place_if_visudo_accepts_it() {
-    // What is there, the exit code of visudo, the answer, and what is there afterwards.
+fn sudoers_rule_is_installed_only_if_visudo_accepts_it() {
+    // The old content, the exit code of visudo, the expected status, and the expected content.
     let cases = [
         (None, 0, CHANGED, Some("rule\n")),
         (None, 1, FAILED, None),
@@ -180,14 +180,16 @@ fn a_rule_for_sudo_is_only_put_in_place_if_visudo_accepts_it() {
             let case = format!("{}: {before:?}: {out:?}", test.shell_name());
             assert_eq!(out.stdout.trim_end(), answer, "{case}");
             let files = test.list("sudoers.d").into_iter();
-            let texts = files.map(|name| test.read(&format!("sudoers.d/{name}")));
-            assert_eq!(Vec::from_iter(texts), Vec::from_iter(after), "{case}");
+            let texts: Vec<_> = files
+                .map(|name| test.read(&format!("sudoers.d/{name}")))
+                .collect();
+            assert_eq!(texts, Vec::from_iter(after), "{case}");
         }
     }
 }
 
 #[test]
-fn a_key_replaces_any_other_and_is_private() {
+fn private_key_replaces_any_old_key_with_mode_0600() {
     for test in ShellTest::in_each_shell() {
         for there in [None, Some("an older key\n")] {
             if let Some(text) = there {

@@ -1,4 +1,4 @@
-//! What runs do to a login user's `authorized_keys`, in each shell that a host may have.
+//! Tests of the edits to a login user's `authorized_keys`, in each shell that a host may have.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -9,12 +9,12 @@ use crate::PEER_KEYS;
 
 const FILE: &str = "authorized_keys";
 /// Adds a run's line.
-const ADD: &str =
-    "with_line \"$PWD/authorized_keys\" 'restrict,command=\"x y\" ssh-ed25519 K sdtd-fan-out c r1'";
+const ADD: &str = "add_key_line \"$PWD/authorized_keys\" \
+     'restrict,command=\"x y\" ssh-ed25519 K sdtd-fan-out c r1'";
 
 /// Removes the lines of a run.
 fn remove_call(run: &str) -> String {
-    format!("without_lines \"$PWD/authorized_keys\" '{run}'")
+    format!("remove_key_lines \"$PWD/authorized_keys\" '{run}'")
 }
 
 fn with_functions(call: &str) -> String {
@@ -25,13 +25,13 @@ fn call(test: &ShellTest, call: &str) -> ScriptOutput {
     test.run(&with_functions(call))
 }
 
-/// Calls a function and returns whether it went well, and the file after it.
+/// Calls a function, and returns whether it succeeded and the file's new content.
 fn edit(test: &ShellTest, text: &str) -> (bool, String) {
     (call(test, text).is_success(), test.read(FILE))
 }
 
 #[test]
-fn all_else_in_a_users_file_stays_byte_by_byte() {
+fn foreign_bytes_in_authorized_keys_are_preserved() {
     let texts: [&[u8]; 7] = [
         b"",
         b"\n",
@@ -65,11 +65,11 @@ fn all_else_in_a_users_file_stays_byte_by_byte() {
 }
 
 #[test]
-fn runs_that_edit_a_users_file_at_the_same_time_lose_nothing() {
+fn concurrent_edits_of_authorized_keys_lose_no_line() {
     for test in ShellTest::in_each_shell() {
         let own: String = (0..300).map(|n| format!("ssh-rsa AAAA{n} me\n")).collect();
         test.write(FILE, &own);
-        // Half of them are done before the others come.
+        // Half of the runs remove their key again.
         let script = |n: usize| {
             let add = ADD.replace("r1", &format!("r{n}x"));
             let remove = remove_call(&format!("c r{n}x"));
@@ -88,13 +88,13 @@ fn runs_that_edit_a_users_file_at_the_same_time_lose_nothing() {
 }
 
 #[test]
-fn a_users_file_is_left_alone_where_there_is_no_room_or_it_changes_meanwhile() {
+fn authorized_keys_is_not_replaced_on_full_disk_or_concurrent_change() {
     for test in ShellTest::in_each_shell() {
         let own = "ssh-rsa AAAA me\n";
         test.write(FILE, own);
-        let full = format!("line_first() {{ printf half; return 1; }}\n{ADD}");
+        let full = format!("prepend_line() {{ printf half; return 1; }}\n{ADD}");
         assert_eq!(edit(&test, &full), (false, own.to_owned()));
-        let other = format!("line_first() {{ cat \"$1\"; echo new >>\"$1\"; }}\n{ADD}");
+        let other = format!("prepend_line() {{ cat \"$1\"; echo new >>\"$1\"; }}\n{ADD}");
         let changed = format!("{own}new\nnew\nnew\n");
         assert_eq!(
             edit(&test, &other),
@@ -107,10 +107,10 @@ fn a_users_file_is_left_alone_where_there_is_no_room_or_it_changes_meanwhile() {
 }
 
 #[test]
-fn what_a_dead_run_left_is_removed_and_what_others_have_is_not() {
+fn sweep_removes_only_the_leftovers_of_this_cluster() {
     let lines = "a sdtd-fan-out lab r1\nmine\nb sdtd-fan-out lab r2\nc sdtd-fan-out lab2 r1\nend";
     let swept = "mine\nc sdtd-fan-out lab2 r1\nend";
-    // What notes the run, and the file afterwards.
+    // The content of the run's marker file, and `authorized_keys` after the sweep.
     let cases = [
         ("$file\n$in\n", swept),
         ("", lines),
@@ -145,7 +145,7 @@ fn what_a_dead_run_left_is_removed_and_what_others_have_is_not() {
 }
 
 #[test]
-fn a_line_that_can_not_be_removed_now_is_removed_by_the_next_run() {
+fn failed_key_removal_is_retried_by_the_next_run() {
     for test in ShellTest::in_each_shell() {
         test.write(FILE, "a sdtd-fan-out lab r1\n");
         let mark = format!("{}\n{}\n", test.path_text(FILE), test.path_text("in"));
@@ -163,11 +163,14 @@ fn a_line_that_can_not_be_removed_now_is_removed_by_the_next_run() {
 }
 
 #[test]
-fn only_a_file_that_is_the_users_own_is_edited() {
+fn authorized_keys_must_be_a_regular_file_with_one_hard_link() {
     for test in ShellTest::in_each_shell() {
         let find = || {
             let home = format!("awk() {{ echo '{}'; }}", test.folder().display());
-            let out = call(&test, &format!("{home}\nunset SUDO_USER\nkeys_file"));
+            let out = call(
+                &test,
+                &format!("{home}\nunset SUDO_USER\nfind_authorized_keys"),
+            );
             (out.is_success(), out.stdout.trim().to_owned())
         };
         let name = test.shell_name();

@@ -1,4 +1,4 @@
-//! What the functions of `ledger.sh` write down, in each shell that a host may have.
+//! Tests of the entries that `ledger.sh` writes, in each shell that a host may have.
 
 use sdtd_facts::{Ledger, PathClaim};
 use sdtd_testkit::ShellTest;
@@ -13,8 +13,8 @@ fn ledger_lines(test: &ShellTest) -> Vec<String> {
 }
 
 #[test]
-fn a_new_folder_is_claimed_with_those_above_it_that_were_missing() {
-    // What is there before, the folder, its kind, and the lines in the ledger.
+fn new_directory_is_claimed_with_its_missing_ancestors() {
+    // The existing directory, the directory to create, its kind, and the expected ledger lines.
     let cases: [(&str, &str, &str, &[&str]); 6] = [
         (
             "",
@@ -29,7 +29,7 @@ fn a_new_folder_is_claimed_with_those_above_it_that_were_missing() {
             &["+ folder \"a/b\"", "+ folder \"a/b/c\""],
         ),
         ("a/b", "a/b", "tree", &[]),
-        // What lies in the cluster's own folder needs no line.
+        // Paths in the cluster's state directory need no entry.
         ("", "state/units/u", "folder", &[]),
         ("", "state", "internal", &[]),
         ("", "a/own", "internal", &["+ folder \"a\""]),
@@ -37,7 +37,8 @@ fn a_new_folder_is_claimed_with_those_above_it_that_were_missing() {
     for test in ShellTest::in_each_shell() {
         for (there, path, kind, lines) in cases {
             let script = format!(
-                "rm -rf a state\nmkdir -p \"$PWD/{there}\"\nnew_dir \"$PWD/{path}\" {kind}"
+                "rm -rf a state\nmkdir -p \"$PWD/{there}\"\n\
+                 create_claimed_dir \"$PWD/{path}\" {kind}"
             );
             let out = call(&test, &script);
             let case = format!("{}: {path} beside {there:?}: {out:?}", test.shell_name());
@@ -48,11 +49,12 @@ fn a_new_folder_is_claimed_with_those_above_it_that_were_missing() {
 }
 
 #[test]
-fn what_stands_in_the_place_of_a_folder_is_not_claimed() {
+fn file_in_place_of_a_directory_is_not_claimed() {
     for test in ShellTest::in_each_shell() {
         for there in [": >a", "ln -s nowhere a"] {
             for path in ["a", "a/b/c"] {
-                let script = format!("rm -rf a state\n{there}\nnew_dir \"$PWD/{path}\" tree");
+                let script =
+                    format!("rm -rf a state\n{there}\ncreate_claimed_dir \"$PWD/{path}\" tree");
                 let out = call(&test, &script);
                 let case = format!("{}: {path}, {there}", test.shell_name());
                 assert!(!out.is_success(), "{case}");
@@ -64,7 +66,7 @@ fn what_stands_in_the_place_of_a_folder_is_not_claimed() {
 }
 
 #[test]
-fn a_claim_after_a_line_that_was_cut_off_counts() {
+fn claim_after_a_truncated_line_is_parsed() {
     for test in ShellTest::in_each_shell() {
         // A full disk ended the last write in the middle of a line.
         test.write("state/ledger", "+ folder \"/etc/a\"\n+ tree \"/var/li");
@@ -77,7 +79,7 @@ fn a_claim_after_a_line_that_was_cut_off_counts() {
 }
 
 #[test]
-fn nothing_is_taken_out_of_a_ledger_that_is_not_there() {
+fn disclaim_does_not_create_a_ledger() {
     for test in ShellTest::in_each_shell() {
         assert!(call(&test, "disclaim path /etc/a").is_success());
         assert!(!test.path("state").exists(), "{}", test.shell_name());
@@ -87,14 +89,14 @@ fn nothing_is_taken_out_of_a_ledger_that_is_not_there() {
 }
 
 #[test]
-fn claims_at_the_same_time_are_all_written_down() {
+fn concurrent_claims_are_all_recorded() {
     for test in ShellTest::in_each_shell() {
-        let claim = |n| with_functions(&format!("new_dir \"$PWD/srv/{n}/x\" tree"));
+        let claim = |n| with_functions(&format!("create_claimed_dir \"$PWD/srv/{n}/x\" tree"));
         let scripts: Vec<String> = (0..8).map(claim).collect();
         let outputs = test.run_at_once(&scripts);
         assert!(outputs.iter().all(|out| out.is_success()), "{outputs:?}");
         let ledger = Ledger::parse(&test.read("state/ledger"));
-        // The folder above all, and two for each.
+        // The common parent directory, and two directories for each script.
         assert_eq!(ledger.paths.len(), 17, "{}", test.read("state/ledger"));
     }
 }

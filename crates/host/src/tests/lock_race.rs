@@ -1,4 +1,4 @@
-//! Runs that want the lock of a host at the same moment, with the script that the host runs.
+//! Tests of runs that race for a host's lock, with the real `lock.sh`.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -11,7 +11,7 @@ use sdtd_testkit::{installed_shells, shell_command};
 use crate::lock::{LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response};
 use crate::step_script::HostStatePaths;
 
-/// A run that asks a host for its lock each time it is told to.
+/// A run that sends its lock request once for each line that is written to `go`.
 struct Contender {
     owner: LockOwner,
     child: Child,
@@ -26,14 +26,14 @@ impl Contender {
         request: impl Fn(LockOwner) -> LockRequest,
         run: &str,
     ) -> Self {
-        let places = HostStatePaths {
+        let state_paths = HostStatePaths {
             state: state.display().to_string(),
             incoming: String::new(),
             pidfiles: true,
         };
         let owner = LockOwner::current_process(run);
-        // The whole script each time, in a process of its own.
-        let request = lock_script(&places, &request(owner.clone()));
+        // Each request runs the whole script in a subshell.
+        let request = lock_script(&state_paths, &request(owner.clone()));
         let mut shell = shell_command(shell);
         shell.args([
             "-c",
@@ -65,7 +65,8 @@ impl Contender {
     }
 }
 
-/// Has two runs ask at the same moment, again and again: each time one of them gets the lock, and the other is told so.
+/// Races two runs for the lock. In each round exactly one must win, and the loser's response must
+/// name the winner.
 fn compete(
     shell: &[&str],
     rounds: usize,
@@ -79,7 +80,7 @@ fn compete(
     for round in 0..rounds {
         let _ = fs::remove_dir_all(&state);
         prepare(&state.join("lock"));
-        // Sometimes the second comes while the first is at it, or when it has just got the lock.
+        // Vary the delay, so that the second request arrives during or just after the first.
         let pause = Duration::from_millis(u64::try_from(round).unwrap() % 8);
         for run in &mut runs {
             run.go.write_all(b"\n").unwrap();
@@ -115,7 +116,7 @@ fn dead_owner() -> LockOwner {
 
 #[test]
 #[ignore = "slow"]
-fn two_runs_after_a_killed_one_never_both_get_the_lock() {
+fn concurrent_takeovers_from_a_dead_owner_have_one_winner() {
     let dead = dead_owner();
     let shells = installed_shells();
     for shell in &shells {
@@ -129,7 +130,7 @@ fn two_runs_after_a_killed_one_never_both_get_the_lock() {
 }
 
 #[test]
-fn two_runs_never_both_get_a_lock_that_nobody_renewed_or_nobody_has() {
+fn race_for_an_expired_or_free_lock_has_one_winner() {
     let expired = |lock: &Path| {
         name_owner(lock, &dead_owner());
         let long_ago = SystemTime::now() - Duration::from_secs(LEASE + 10);
@@ -145,7 +146,7 @@ fn two_runs_never_both_get_a_lock_that_nobody_renewed_or_nobody_has() {
 }
 
 #[test]
-fn a_lock_is_only_taken_over_from_the_owner_that_is_gone() {
+fn takeover_fails_if_the_lock_has_a_new_owner() {
     let folder = tempfile::tempdir().unwrap();
     let state = folder.path().join("state");
     for shell in &installed_shells() {

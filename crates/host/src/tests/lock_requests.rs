@@ -1,4 +1,4 @@
-//! What a host answers to each request about its lock, whatever state the lock is in.
+//! Tests of a host's response to each lock request, in each state of the lock.
 
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -13,17 +13,17 @@ use crate::step_script::HostStatePaths;
 enum LockState {
     /// The cluster has nothing on the host.
     NoFolder,
-    /// The cluster has a folder there, without a lock.
+    /// The cluster has a state directory on the host, without a lock.
     Free,
-    /// A run was cut off before it wrote its name.
+    /// A run was interrupted before it wrote the `owner` file's content.
     Unnamed,
-    /// A full disk ended the name in the middle.
+    /// A full disk has truncated the `owner` file.
     Torn,
-    /// This run has it.
+    /// This run holds the lock.
     Mine,
-    /// Another run has it.
+    /// Another run holds the lock.
     Others,
-    /// Another run has it, and did not renew it in time.
+    /// Another run holds the lock, but its lease has expired.
     Expired,
 }
 
@@ -64,7 +64,7 @@ fn prepare(test: &ShellTest, state: LockState) {
     }
 }
 
-/// Describes an answer: `yes`, or who holds the lock.
+/// Describes a response: `yes`, or who holds the lock.
 fn describe(response: LockResponse) -> &'static str {
     match response {
         LockResponse::Yes => "yes",
@@ -75,14 +75,14 @@ fn describe(response: LockResponse) -> &'static str {
     }
 }
 
-/// Sends a request and returns the answer, and whom the lock names afterwards.
+/// Sends a request and returns the response, and the lock's owner afterwards.
 fn ask(test: &ShellTest, request: &LockRequest) -> (&'static str, String) {
-    let places = HostStatePaths {
+    let state_paths = HostStatePaths {
         state: test.path_text("state"),
         incoming: String::new(),
         pidfiles: true,
     };
-    let out = test.run(&lock_script(&places, request));
+    let out = test.run(&lock_script(&state_paths, request));
     let response = parse_response(out.stdout.trim_end());
     let response = response.unwrap_or_else(|| panic!("{}: {out:?}", test.shell_name()));
     let named = test.read("state/lock/owner");
@@ -91,12 +91,12 @@ fn ask(test: &ShellTest, request: &LockRequest) -> (&'static str, String) {
 }
 
 #[test]
-fn a_lock_is_given_to_one_run_and_taken_from_no_other() {
+fn lock_requests_respect_the_current_owner() {
     let take_over = |dead| LockRequest::TakeOver {
         owner: mine(),
         dead,
     };
-    // The request, and for some states the answer and whom the lock names then.
+    // The request, and for some states the expected response and owner.
     let cases = [
         (
             LockRequest::Take(mine()),
@@ -118,7 +118,7 @@ fn a_lock_is_given_to_one_run_and_taken_from_no_other() {
                 (Expired, "yes", "mine"),
             ],
         ),
-        // Somebody else was faster than this run: the dead one no longer has it.
+        // Another run has already taken the lock over from the dead owner.
         (
             take_over(owner("dead")),
             vec![(Others, "others", "others"), (Mine, "yes", "mine")],
@@ -184,7 +184,7 @@ fn a_renewed_lock_does_not_expire() {
 }
 
 #[test]
-fn a_run_that_takes_the_lock_removes_what_a_dead_one_left() {
+fn taking_the_lock_sweeps_the_relay_keys_of_dead_runs() {
     for test in ShellTest::in_each_shell() {
         let keys = test.write("keys", "mine\na sdtd-fan-out state dead\n");
         let mark = format!("{}\n{}\n", keys.display(), test.path_text("in"));

@@ -6,7 +6,7 @@ use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use super::steps::{call, with_functions};
 
-/// How many files the package has: enough that two runs are at it at the same time.
+/// How many files the package has: enough for concurrent extractions to overlap.
 const FILES: usize = 600;
 
 /// Packs a package into `in.part` and returns its SHA-256.
@@ -25,14 +25,14 @@ fn unpack_call(sum: &str) -> String {
     with_functions(&format!("tools() {{ :; }}\nstep 1 {unpack}"))
 }
 
-/// How many files of the package are installed, and what lies beside it.
+/// Returns the number of installed files of the package, and the number of entries in the store.
 fn installed(test: &ShellTest) -> (usize, usize) {
     let count = |folder: &str| fs::read_dir(test.path(folder)).map_or(0, Iterator::count);
     (count("store/kit-1/lib"), count("store"))
 }
 
 #[test]
-fn runs_that_install_a_package_at_the_same_time_leave_a_complete_one() {
+fn concurrent_unpacks_leave_one_complete_package() {
     for test in ShellTest::in_each_shell() {
         let sum = pack(&test);
         fs::copy(test.path("in.part"), test.path("kept")).unwrap();
@@ -56,11 +56,11 @@ fn runs_that_install_a_package_at_the_same_time_leave_a_complete_one() {
 }
 
 #[test]
-fn a_package_is_installed_whole_or_not_at_all() {
-    // What happens before, the answer, and how many files are installed.
+fn package_installation_is_atomic() {
+    // The setup command, the expected status, and the expected number of installed files.
     let cases = [
         ("", "changed", FILES),
-        // What a run left that was cut off.
+        // A temporary directory that an interrupted run has left.
         (
             "mkdir -p store/.new-77-kit-1/lib && : >store/.new-77-kit-1/lib/x",
             "changed",
@@ -84,14 +84,14 @@ fn a_package_is_installed_whole_or_not_at_all() {
             let case = format!("{}: {before}: {out:?}", test.shell_name());
             assert_eq!(out.stdout, format!("@sdtd 1 {answer}\n"), "{case}");
             assert_eq!(installed(&test), (files, usize::from(files > 0)), "{case}");
-            // What could not be unpacked is not sent again, and what is damaged is.
+            // An intact archive is kept for a retry. A corrupt one is deleted and uploaded again.
             assert_eq!(test.path("in.part").exists(), answer == "failed", "{case}");
         }
     }
 }
 
-/// Installs a distribution's package that would start the unit `u`, and returns what `apt-get` and `systemctl` were
-/// asked in the meantime. Its other unit, `theirs`, is enabled already.
+/// Installs a distribution package that would start the unit `u`, and returns the calls of
+/// `apt-get` and `systemctl`. The package's other unit, `theirs`, is already enabled.
 fn install(test: &ShellTest, apt_get: &str) -> (ScriptOutput, Vec<String>) {
     let note = "echo \"${0##*/} $*\" >>\"${0%/*}/asked\"";
     test.write_program("apt-get", &format!("{note}\n{apt_get}"));
@@ -109,15 +109,15 @@ fn install(test: &ShellTest, apt_get: &str) -> (ScriptOutput, Vec<String>) {
     let out = test.run(&script);
     let asked = test.read("asked");
     let words = |line: &str| {
-        let is_said = |word: &&str| !word.contains('=') && !word.starts_with("-o");
-        let words: Vec<&str> = line.split(' ').filter(is_said).collect();
+        let is_relevant = |word: &&str| !word.contains('=') && !word.starts_with("-o");
+        let words: Vec<&str> = line.split(' ').filter(is_relevant).collect();
         words.join(" ")
     };
     (out, asked.lines().map(words).collect())
 }
 
 #[test]
-fn units_of_a_distributions_package_are_not_started_by_its_installation() {
+fn units_are_masked_during_apt_install() {
     let get = "apt-get -q install -y --no-install-recommends --download-only kit";
     let install_lines = [
         "systemctl mask --quiet --runtime u.service",
@@ -131,7 +131,7 @@ fn units_of_a_distributions_package_are_not_started_by_its_installation() {
         assert_eq!(asked[0], get);
         assert_eq!(asked[1..], install_lines, "{}", test.shell_name());
 
-        // They can be started again where the installation failed.
+        // The units are unmasked even if the installation fails.
         let (out, asked) = install(
             &test,
             "case $* in *--download-only*) ;; *) exit 100 ;; esac",
@@ -147,7 +147,7 @@ fn units_of_a_distributions_package_are_not_started_by_its_installation() {
 }
 
 #[test]
-fn a_host_without_apt_get_says_so() {
+fn missing_apt_get_is_reported() {
     for mut test in ShellTest::in_each_shell() {
         test.hide_tools(&["apt-get"]);
         let out = call(&test, "step 1 apt_install kit '' ''");

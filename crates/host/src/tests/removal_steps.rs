@@ -1,4 +1,4 @@
-//! What the steps that remove things take, and what they leave, in each shell that a host may have.
+//! Tests of what the removal steps delete and preserve, in each shell that a host may have.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -19,7 +19,7 @@ fn remove(test: &ShellTest, name: &str) -> Step {
 }
 
 #[test]
-fn a_path_is_removed_with_all_that_is_in_it_and_no_other_is() {
+fn removal_is_recursive_and_safe_with_special_characters() {
     let odd_names = [
         "plain",
         "two words",
@@ -50,7 +50,7 @@ fn a_path_is_removed_with_all_that_is_in_it_and_no_other_is() {
 }
 
 #[test]
-fn what_a_link_leads_to_stays() {
+fn removing_a_symlink_keeps_its_target() {
     for test in ShellTest::in_each_shell() {
         test.write("real/x", "");
         for to in ["real", "real/x", "nowhere"] {
@@ -62,15 +62,15 @@ fn what_a_link_leads_to_stays() {
     }
 }
 
-/// The mounted disks of [`remove_around_disks`]: one that has a blank in its name, one below another folder, and one
-/// whose name only begins like that of the folder.
+/// The mount points for [`remove_around_disks`]: one with a space in its name, one in a
+/// subdirectory, and one whose path only shares a prefix with the removed directory.
 const DISKS: [&str; 3] = ["data/disk\\0401", "data/sub/disk2", "data-old/disk3"];
 
-/// Removes the folder `data`, where disks are mounted below it.
+/// Removes the directory `data`, which has mount points below it.
 fn remove_around_disks(test: &ShellTest) -> Vec<String> {
     let lines = DISKS.map(|disk| format!("/dev/sda1 {} ext4 rw 0 0\n", test.path_text(disk)));
     let mounts = test.write("mounts", &lines.concat());
-    // Who owns a file is told by its name: to give files away needs root.
+    // A fake `stat` derives a file's owner from its name, because chown needs root.
     let stat = "[ \"$2\" = %U ] || PATH=/usr/bin:/bin exec stat \"$@\"\n\
                 case ${3##*/} in theirs* | lost+found) echo root ;; *) echo service ;; esac";
     test.write_program("stat", stat);
@@ -82,7 +82,7 @@ fn remove_around_disks(test: &ShellTest) -> Vec<String> {
 }
 
 #[test]
-fn a_disk_below_a_removed_folder_keeps_its_place_and_the_files_of_others() {
+fn removal_keeps_mount_points_and_foreign_files() {
     for test in ShellTest::in_each_shell() {
         for file in [
             "data/own/x",
@@ -114,7 +114,7 @@ fn a_disk_below_a_removed_folder_keeps_its_place_and_the_files_of_others() {
 }
 
 #[test]
-fn a_folder_stays_in_the_ledger_until_all_of_it_could_be_removed() {
+fn directory_stays_claimed_if_its_removal_fails() {
     for test in ShellTest::in_each_shell() {
         let rm = "case $* in *stuck*) exit 1 ;; esac\nPATH=/usr/bin:/bin exec rm \"$@\"";
         test.write_program("rm", rm);
@@ -136,8 +136,8 @@ fn a_folder_stays_in_the_ledger_until_all_of_it_could_be_removed() {
 }
 
 #[test]
-fn a_folder_or_file_that_others_write_into_goes_once_it_is_empty() {
-    // What is made, the answer, and whether it is gone.
+fn shared_path_is_removed_only_if_empty() {
+    // The setup command, the expected status, and whether the path is removed.
     let cases = [
         ("mkdir there", CHANGED, true),
         ("mkdir there; : >there/.hidden", OK, false),
@@ -151,8 +151,8 @@ fn a_folder_or_file_that_others_write_into_goes_once_it_is_empty() {
         for (made, answer, is_gone) in cases {
             assert!(test.run(&format!("rm -rf there real\n{made}")).is_success());
             let path = test.path_text("there");
-            let (answers, said) = run_steps(&test, &[Step::RemoveEmpty { path }]);
-            let case = format!("{}: {made}: {said}", test.shell_name());
+            let (answers, stderr) = run_steps(&test, &[Step::RemoveEmpty { path }]);
+            let case = format!("{}: {made}: {stderr}", test.shell_name());
             assert_eq!(answers, [answer], "{case}");
             assert_eq!(fs::symlink_metadata(test.path("there")).is_err(), is_gone);
         }
@@ -166,9 +166,9 @@ fn mode(test: &ShellTest, name: &str) -> u32 {
 }
 
 #[test]
-fn what_the_ledger_lists_is_removed_and_all_else_is_as_it_was() {
+fn removing_all_ledger_entries_restores_the_host() {
     for test in ShellTest::in_each_shell() {
-        // An empty disk of somebody's, and a folder that others use too.
+        // An existing empty disk, and a directory that is shared with other programs.
         test.write("srv/disk/lost+found/x", "");
         fs::set_permissions(test.path("srv/disk"), fs::Permissions::from_mode(0o711)).unwrap();
         test.write("etc/theirs", "");
@@ -189,10 +189,10 @@ fn what_the_ledger_lists_is_removed_and_all_else_is_as_it_was() {
                 to: "/nowhere".to_owned(),
             },
         ];
-        // The first run was cut off before its end.
+        // The first run is interrupted after two steps.
         for steps in [&steps[..2], &steps[..]] {
-            let (answers, said) = run_steps(&test, steps);
-            assert!(answers.iter().all(|a| a.ends_with("changed")), "{said}");
+            let (answers, stderr) = run_steps(&test, steps);
+            assert!(answers.iter().all(|a| a.ends_with("changed")), "{stderr}");
         }
         assert_eq!(mode(&test, "srv/disk"), 0o750);
         for file in ["srv/disk/topic/x", "srv/disk/.x", "var/lib/a b/x/y"] {
@@ -201,8 +201,8 @@ fn what_the_ledger_lists_is_removed_and_all_else_is_as_it_was() {
 
         let ledger = Ledger::parse(&test.read("state/ledger"));
         let removals = ledger_removals(&ledger, |_| true);
-        let (answers, said) = run_steps(&test, &removals);
-        assert!(answers.iter().all(|a| a.ends_with("changed")), "{said}");
+        let (answers, stderr) = run_steps(&test, &removals);
+        assert!(answers.iter().all(|a| a.ends_with("changed")), "{stderr}");
         assert_eq!(mode(&test, "srv/disk"), 0o711, "{}", test.shell_name());
         let left = Ledger::parse(&test.read("state/ledger"));
         assert_eq!(left, Ledger::default());
@@ -212,7 +212,7 @@ fn what_the_ledger_lists_is_removed_and_all_else_is_as_it_was() {
 }
 
 #[test]
-fn a_user_is_in_the_ledger_before_it_is_added_and_until_it_is_removed() {
+fn user_is_claimed_before_useradd_and_until_userdel() {
     let path = |name: &str| format!("${{0%/*}}/{name}");
     for test in ShellTest::in_each_shell() {
         let user = path("user-$last");

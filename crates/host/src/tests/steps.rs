@@ -1,18 +1,18 @@
-//! What the functions of `steps.sh` do, in each shell that a host may have.
+//! Tests of the functions of `steps.sh`, in each shell that a host may have.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
 
-use sdtd_plan_model::marked_block::{
-    marked_block_begin_line, marked_block_end_line, read_marked_block, replace_marked_block,
+use sdtd_plan_model::{
+    Step, UnitChange, marked_block_begin_line, marked_block_end_line, read_marked_block,
+    replace_marked_block,
 };
-use sdtd_plan_model::{Step, UnitChange};
 use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use crate::step_script::{HostStatePaths, steps_script};
 
-/// The functions, in a folder in which the host's state is kept too.
+/// The shell functions of a batch, with the state directory below the working directory.
 const STEPS: &str = concat!(
     "state=$PWD/state\n",
     include_str!("../../../facts/src/folders.sh"),
@@ -34,20 +34,20 @@ pub(crate) fn with_functions(text: &str) -> String {
     format!("{STEPS}\n{text}\n")
 }
 
-/// Runs steps the way they are run on a host. Returns the answers, and what was said besides.
+/// Runs steps the way they are run on a host. Returns the status lines and stderr.
 pub(crate) fn run_steps(test: &ShellTest, steps: &[Step]) -> (Vec<String>, String) {
     let out = test.run(&steps_text(test, steps));
     (out.stdout.lines().map(str::to_owned).collect(), out.stderr)
 }
 
-/// Writes the script of steps on a host that is a test's folder.
+/// Returns the script of these steps, with the test's directory as the host.
 pub(crate) fn steps_text(test: &ShellTest, steps: &[Step]) -> String {
-    let places = HostStatePaths {
+    let state_paths = HostStatePaths {
         state: test.path_text("state"),
         incoming: "/nowhere".to_owned(),
         pidfiles: false,
     };
-    steps_script(&places, 1, steps)
+    steps_script(&state_paths, 1, steps)
 }
 
 fn block_step(path: &Path, after: Option<&str>) -> Step {
@@ -59,7 +59,7 @@ fn block_step(path: &Path, after: Option<&str>) -> Step {
     }
 }
 
-/// `{` and `}` are the marks of a block.
+/// Replaces `{` and `}` with the begin and end marker lines of a block.
 fn with_marks(text: &str) -> String {
     text.replace('{', &marked_block_begin_line(NAME))
         .replace('}', &marked_block_end_line(NAME))
@@ -67,7 +67,8 @@ fn with_marks(text: &str) -> String {
 
 #[test]
 fn putting_a_block_replaces_own_lines_only() {
-    // Before; with the block `new`; without a block. None: it is refused, and the file stays.
+    // The old content, and the expected content with the block `new` and without a block. With
+    // `None` the step must refuse, and leave the file unchanged.
     let cases = [
         ("", Some(("{\nnew\n}\n", ""))),
         ("a\n", Some(("a\n{\nnew\n}\n", "a\n"))),
@@ -126,7 +127,7 @@ fn putting_a_block_replaces_own_lines_only() {
 }
 
 #[test]
-fn bytes_that_are_no_text_stay_as_they_are() {
+fn block_edit_preserves_binary_content() {
     for test in ShellTest::in_each_shell() {
         let foreign = b"caf\xe9 \x00 \x1b[0m\n\xff\n";
         let file = test.path("profile");
@@ -151,12 +152,12 @@ fn bytes_that_are_no_text_stay_as_they_are() {
 }
 
 #[test]
-fn a_block_is_read_as_it_will_be_replaced() {
+fn block_is_read_with_the_same_markers_as_it_is_replaced() {
     let read = |text: &str| read_marked_block(&with_marks(text), NAME);
     assert_eq!(read("a\n"), Ok(None));
     assert_eq!(read("a\n{\n1\n2\n}\nb\n"), Ok(Some("1\n2".to_owned())));
     assert_eq!(read("{\n}\n"), Ok(Some(String::new())));
-    // Another text than the one that was put there: it is written again.
+    // A block with CRLF, or a duplicated block, reads as different, so it will be rewritten.
     assert_eq!(read("{\r\n1\r\n}\r\n"), Ok(Some("1\r".to_owned())));
     assert_eq!(read("{\n1\n}\n{\n1\n}\n"), Ok(Some("1\n1".to_owned())));
     let lone = read("a\n{\n1\n").unwrap_err();
@@ -166,7 +167,7 @@ fn a_block_is_read_as_it_will_be_replaced() {
 }
 
 #[test]
-fn a_link_to_a_file_stays_a_link_and_permissions_stay() {
+fn block_edit_preserves_symlink_owner_and_mode() {
     for test in ShellTest::in_each_shell() {
         let real = test.write("real", "a\n");
         fs::set_permissions(&real, fs::Permissions::from_mode(0o640)).unwrap();
@@ -189,11 +190,11 @@ fn a_link_to_a_file_stays_a_link_and_permissions_stay() {
 }
 
 #[test]
-fn a_file_stays_as_it_was_where_there_is_no_room_for_its_new_text() {
+fn block_edit_on_a_full_disk_leaves_the_file_unchanged() {
     for test in ShellTest::in_each_shell() {
         let text = "a line of somebody else\n".repeat(400);
         let file = test.write("profile", &text);
-        // No file may become larger than this; what writes more is told so, as on a full disk.
+        // The file size limit makes writes fail, as on a full disk.
         let limited = |after: &str| {
             format!(
                 "trap '' XFSZ; ulimit -f 8\nnew() {{ echo new; }}\nput_block '{}' '{}' '{}' {after}",
@@ -209,7 +210,7 @@ fn a_file_stays_as_it_was_where_there_is_no_room_for_its_new_text() {
 }
 
 #[test]
-fn a_mount_point_is_written_over() {
+fn mounted_file_is_overwritten_in_place() {
     for test in ShellTest::in_each_shell() {
         let file = test.write("hosts", "a\n");
         let put = format!(
@@ -225,7 +226,7 @@ fn a_mount_point_is_written_over() {
 }
 
 #[test]
-fn two_clusters_put_their_blocks_into_a_file_at_the_same_time() {
+fn concurrent_block_edits_lose_no_block() {
     for test in ShellTest::in_each_shell() {
         let file = test.write("profile", "a\n");
         let put = |n: usize| {
@@ -249,7 +250,7 @@ fn two_clusters_put_their_blocks_into_a_file_at_the_same_time() {
 }
 
 #[test]
-fn a_file_that_can_not_be_made_fails_its_step() {
+fn step_fails_if_its_file_cannot_be_created() {
     for test in ShellTest::in_each_shell() {
         let steps = [block_step(&test.path("none/profile"), Some("new"))];
         assert_eq!(
@@ -268,7 +269,7 @@ fn a_file_that_can_not_be_made_fails_its_step() {
     }
 }
 
-/// A step that is done once, by a program of the test.
+/// Returns a `Step::Once` whose hook is a program in the test's directory.
 fn once_step(test: &ShellTest, marker: &str, hook: &str, env: &[(&str, &str)]) -> Step {
     let env = env
         .iter()
@@ -284,7 +285,7 @@ fn once_step(test: &ShellTest, marker: &str, hook: &str, env: &[(&str, &str)]) -
 }
 
 #[test]
-fn variables_of_a_step_are_for_that_step_only() {
+fn hook_variables_do_not_leak_into_later_steps() {
     for test in ShellTest::in_each_shell() {
         let log = test.path("log").display().to_string();
         let hook = format!("echo \"$1${{A-}} ${{B-}} ${{SDTD_RESUMED-}}\" >>'{log}'");
@@ -308,7 +309,7 @@ fn variables_of_a_step_are_for_that_step_only() {
 }
 
 #[test]
-fn a_step_waits_for_a_run_that_was_cut_off_and_is_still_at_it() {
+fn once_waits_for_the_hook_of_an_interrupted_run() {
     for test in ShellTest::in_each_shell() {
         test.write_program("hook", "echo begun >>log\nsleep 0.5\necho over >>log");
         let call = format!("{STEPS}\nonce done '' 20 ./hook true\n");
@@ -316,7 +317,7 @@ fn a_step_waits_for_a_run_that_was_cut_off_and_is_still_at_it() {
         while !test.path("log").exists() {
             std::thread::sleep(std::time::Duration::from_millis(5));
         }
-        // The shell of the first dies, its hook goes on.
+        // The first run's shell is killed, while its hook keeps running.
         first.kill().unwrap();
         first.wait().unwrap();
         let again = || test.run(&call).code;
@@ -328,7 +329,7 @@ fn a_step_waits_for_a_run_that_was_cut_off_and_is_still_at_it() {
 }
 
 #[test]
-fn a_step_tells_why_it_failed_and_that_it_took_too_long() {
+fn once_reports_hook_failure_and_timeout() {
     for test in ShellTest::in_each_shell() {
         for (does, limit, said) in [
             ("echo why; exit 3", 60, "why"),
@@ -338,7 +339,7 @@ fn a_step_tells_why_it_failed_and_that_it_took_too_long() {
             let out = call(&test, &format!("once done '' {limit} ./hook true"));
             assert_eq!(out.code, Some(1));
             let complaint = &out.stderr;
-            // Some shells say for themselves that a program was ended.
+            // Some shells add a message of their own when a child is killed.
             assert!(complaint.lines().any(|line| line == said), "{complaint}");
             assert!(out.stdout.is_empty() && !test.path("done").exists());
         }
@@ -353,7 +354,8 @@ fn unit_step(to: UnitChange, within: u64) -> Step {
     }
 }
 
-/// Changes a unit where `systemctl` answers so. Returns the words that it was called with, and the step's answers.
+/// Changes a unit with a fake `systemctl` made of the `case` arms in `cases`. Returns the verbs
+/// that `systemctl` was called with, and the step's status lines.
 fn change_unit(test: &ShellTest, to: UnitChange, cases: &str) -> (String, Vec<String>) {
     run_unit_step(test, unit_step(to, 60), cases)
 }
@@ -368,7 +370,7 @@ fn run_unit_step(test: &ShellTest, step: Step, cases: &str) -> (String, Vec<Stri
 }
 
 #[test]
-fn a_unit_that_does_not_stop_in_time_is_killed_whatever_it_is_stopped_for() {
+fn stop_restart_and_disable_kill_the_unit_after_the_timeout() {
     let slow =
         "  stop) [ -e killed ] || exec sleep 60 ;;\n  kill) : >killed ;;\n  is-active) exit 3 ;;";
     let stopped = "stop kill stop reset-failed is-active";
@@ -392,7 +394,7 @@ fn a_unit_that_does_not_stop_in_time_is_killed_whatever_it_is_stopped_for() {
 }
 
 #[test]
-fn a_unit_that_is_gone_need_not_stop_and_one_that_refuses_fails_the_step() {
+fn stop_accepts_a_missing_unit_but_fails_on_other_errors() {
     for test in ShellTest::in_each_shell() {
         let answers = |cases: &str| change_unit(&test, UnitChange::Stop, cases).1;
         let gone = answers("  stop) exit 5 ;;\n  is-active) exit 4 ;;");
@@ -409,7 +411,7 @@ fn disabling_fails_unless_the_unit_is_stopped_and_not_enabled() {
         for (cases, answer) in [
             ("  *) exit 1 ;;".to_owned(), "failed"),
             (format!("{stopped}  show) echo enabled ;;"), "failed"),
-            // Its file is gone already.
+            // The unit file is already removed.
             (format!("{stopped}  show) echo ;;"), "changed"),
         ] {
             let (_, answers) = change_unit(&test, UnitChange::Disable, &cases);
@@ -419,7 +421,7 @@ fn disabling_fails_unless_the_unit_is_stopped_and_not_enabled() {
 }
 
 #[test]
-fn a_process_without_systemd_that_does_not_stop_in_time_is_killed() {
+fn pid_file_unit_is_killed_after_the_stop_timeout() {
     for test in ShellTest::in_each_shell() {
         let unit = test.path("units/u");
         fs::create_dir_all(&unit).unwrap();
@@ -427,7 +429,10 @@ fn a_process_without_systemd_that_does_not_stop_in_time_is_killed() {
         test.write_program("units/u/ctl", ctl);
         let out = call(
             &test,
-            &format!("units='{}'\nunit restart u 1", test.path("units").display()),
+            &format!(
+                "units='{}'\nchange_unit restart u 1",
+                test.path("units").display()
+            ),
         );
         assert!(out.is_success(), "{out:?}");
         assert_eq!(
@@ -440,8 +445,9 @@ fn a_process_without_systemd_that_does_not_stop_in_time_is_killed() {
 }
 
 #[test]
-fn systemd_is_asked_for_no_more_than_a_change_needs() {
-    // The change, what systemctl answers, its first words, and whether the running configuration counts as the new one.
+fn unit_change_makes_no_needless_systemctl_calls() {
+    // The change, the fake systemctl's `case` arms, the expected verbs, and whether the new
+    // configuration is marked as applied.
     let enabled = "  show) echo enabled; echo no ;;";
     let cases = [
         (
@@ -467,7 +473,7 @@ fn systemd_is_asked_for_no_more_than_a_change_needs() {
         (UnitChange::Adopt, "", "", true),
     ];
     for test in ShellTest::in_each_shell() {
-        for (change, answers, asked, is_settled) in cases {
+        for (change, answers, asked, is_applied) in cases {
             test.write("state/units/vault-shard/wanted", "new");
             test.write("state/units/vault-shard/running", "old");
             let (said, answer) = change_unit(&test, change, answers);
@@ -476,7 +482,7 @@ fn systemd_is_asked_for_no_more_than_a_change_needs() {
             let has_failed = answers.contains("exit 1");
             let word = if has_failed { "failed" } else { "changed" };
             assert_eq!(answer, [format!("@sdtd 1 {word}")], "{case}");
-            let running = if is_settled { "new" } else { "old" };
+            let running = if is_applied { "new" } else { "old" };
             assert_eq!(
                 test.read("state/units/vault-shard/running"),
                 running,
@@ -487,7 +493,7 @@ fn systemd_is_asked_for_no_more_than_a_change_needs() {
 }
 
 #[test]
-fn a_step_of_another_user_runs_as_that_user() {
+fn hook_runs_as_the_service_user() {
     for test in ShellTest::in_each_shell() {
         test.write_program(
             "id",

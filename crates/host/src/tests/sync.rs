@@ -8,8 +8,8 @@ use sdtd_testkit::ShellTest;
 
 use super::steps::steps_text;
 
-/// Runs steps below `host/`, and returns their answers and the number of syncs. `disk-N/` is the
-/// tree at the Nth sync, and `disk-N.answers` has the answers that were given before it.
+/// Runs steps below `host/`, and returns their status lines and the number of syncs. `disk-N/` is
+/// the tree at the Nth sync, and `disk-N.answers` has the status lines printed before that sync.
 fn run_with_snapshots(test: &ShellTest, steps: &[Step]) -> (String, usize) {
     let root = test.path_text("");
     let script = format!(
@@ -96,7 +96,7 @@ fn a_removal_is_durable_before_its_path_is_disclaimed() {
 }
 
 #[test]
-fn a_failed_step_leaves_no_claim_and_no_staged_file_of_later_ones() {
+fn failed_step_rolls_back_later_claims_and_staged_files() {
     for test in ShellTest::in_each_shell() {
         test.write("host/etc/1", "changed meanwhile");
         let (answers, _) = run_with_snapshots(&test, &instance_steps(&test, 3));
@@ -140,7 +140,7 @@ fn the_results_of_a_hook_are_durable_before_its_marker() {
 }
 
 #[test]
-fn a_garbled_file_is_replaced_whatever_its_bytes() {
+fn garbled_file_is_replaced_without_a_checksum_match() {
     for test in ShellTest::in_each_shell() {
         test.write("host/a", "a=\0\0\0");
         let (answers, _) = run_with_snapshots(&test, &[file_step(&test, "host/a", Some("a=\0"))]);
@@ -149,7 +149,7 @@ fn a_garbled_file_is_replaced_whatever_its_bytes() {
 }
 
 #[test]
-fn data_that_are_set_aside_never_replace_earlier_ones() {
+fn set_aside_never_overwrites_an_earlier_copy() {
     for test in ShellTest::in_each_shell() {
         let steps = [Step::SetAside {
             path: test.path_text("host/data"),

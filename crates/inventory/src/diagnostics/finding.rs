@@ -18,12 +18,12 @@ use super::source_span::SourceSpan;
 pub enum FindingSeverity {
     /// The inventory can't be used until it is fixed.
     Error,
-    /// It is most likely a mistake, but the inventory can be used.
+    /// The finding is most likely a mistake, but the inventory can be used.
     Warning,
 }
 
 /// The maximum number of findings that are shown; the others are only counted.
-const MAX_DRAWN: usize = 200;
+const MAX_SHOWN_FINDINGS: usize = 200;
 
 /// An error or a warning about a place in the inventory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -32,7 +32,7 @@ pub struct Finding {
     pub code: ErrorCode,
     /// Whether it is an error or a warning.
     pub severity: FindingSeverity,
-    /// Its position in the file.
+    /// The finding's position in the inventory file.
     pub span: SourceSpan,
     /// What is wrong.
     pub cause: String,
@@ -42,7 +42,7 @@ pub struct Finding {
     /// What the user can do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
-    /// Other positions that are related to it.
+    /// Other positions in the file that are related to the finding.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<RelatedLocation>,
 }
@@ -51,9 +51,9 @@ pub struct Finding {
 /// duplicates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RelatedLocation {
-    /// Where it is.
+    /// The related position in the file.
     pub span: SourceSpan,
-    /// How it is related.
+    /// A label that says how this position relates to the finding.
     pub label: String,
 }
 
@@ -82,7 +82,7 @@ impl Finding {
         }
     }
 
-    /// Sets what the user can do about it.
+    /// Sets the help text, which says how to fix the finding.
     #[must_use]
     pub fn with_help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
@@ -119,7 +119,7 @@ pub enum FindingStyle {
     Coloured,
 }
 
-/// All errors and warnings of a file, in the order of its lines. It keeps the text to show them.
+/// All errors and warnings of a file, in line order, with the file's text for source snippets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Findings {
     /// The file, as the user named it.
@@ -182,12 +182,15 @@ impl Findings {
             FindingStyle::Coloured => Renderer::styled(),
         };
 
-        let drawn = self.findings.iter().take(MAX_DRAWN);
+        let drawn = self.findings.iter().take(MAX_SHOWN_FINDINGS);
         let mut blocks: Vec<String> = drawn
             .map(|finding| self.draw_finding(&renderer, finding))
             .collect();
-        if self.findings.len() > MAX_DRAWN {
-            blocks.push(format!("… and {} more", self.findings.len() - MAX_DRAWN));
+        if self.findings.len() > MAX_SHOWN_FINDINGS {
+            blocks.push(format!(
+                "… and {} more",
+                self.findings.len() - MAX_SHOWN_FINDINGS
+            ));
         }
         if let Some(count) = self.describe_count() {
             blocks.push(count);
@@ -195,12 +198,12 @@ impl Findings {
         blocks.join("\n\n")
     }
 
-    /// A single finding needs no count.
+    /// Summarizes the numbers of errors and warnings; `None` for fewer than two findings.
     fn describe_count(&self) -> Option<String> {
         let errors = self
             .findings
             .iter()
-            .filter(|it| it.severity == FindingSeverity::Error)
+            .filter(|finding| finding.severity == FindingSeverity::Error)
             .count();
         let warnings = self.findings.len() - errors;
         if self.findings.len() < 2 {
@@ -225,8 +228,7 @@ impl Findings {
             FindingSeverity::Warning => Level::WARNING,
         };
 
-        // The renderer counts lines from the beginning of what it gets, so it gets only the lines
-        // that it will show.
+        // The renderer numbers lines from the start of its input, so pass only the lines to show.
         let mut spans = vec![finding.span];
         spans.extend(finding.also.iter().map(|also| also.span));
         let from = spans

@@ -1,7 +1,7 @@
-//! Recognizes `key:value`. Without a space after the colon, YAML reads it as a single text.
+//! Recognizes `key:value`. Without a space after the colon, YAML parses it as a single string.
 //!
-//! The error that follows depends on the place: an unknown key in `{ … }`, a text instead of a map
-//! on a line of its own, or a syntax error if other keys are beside it. The remedy is the same.
+//! The resulting error depends on the context: an unknown key in `{ … }`, a string instead of a map
+//! on a line of its own, or a syntax error next to sibling keys. The fix is the same.
 
 use sdtd_model::error_code::ErrorCode;
 
@@ -11,7 +11,7 @@ use super::finding::Finding;
 pub(crate) fn explain_missing_space(finding: &mut Finding, text: &str) {
     let key = match finding.code {
         ErrorCode::InvalidYaml => {
-            // The parser only notices it at the next key, so the line above may be the wrong one.
+            // The parser only fails at the next key, so the mistake may be on the previous line.
             let lines = text.lines().take(finding.span.line);
             let mut last_two = lines.skip(finding.span.line.saturating_sub(2));
             last_two.find_map(|line| key_without_space(line.trim_start()))

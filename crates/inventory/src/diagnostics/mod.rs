@@ -1,6 +1,6 @@
-//! What is wrong with an inventory and where, and how that is shown.
+//! Diagnostics for an inventory: errors and warnings, their positions, and their rendering.
 //!
-//! A [`finding`] has a [`source_span`]. The other modules help to word its remedy.
+//! A [`finding`] has a [`source_span`]. The other modules produce its help text.
 
 pub(crate) mod finding;
 pub(crate) mod missing_space;

@@ -11,11 +11,11 @@ pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) ->
 
 /// Like [`did_you_mean`], but also knows another form of the word: `replicas` for `replication`.
 pub(crate) fn suggest_key(word: &str, known: &[&str]) -> Option<String> {
-    /// How many first letters two words must share. Fewer are shared by unrelated keys.
-    const STEM: usize = 6;
+    /// The length of the prefix that two words must share. Unrelated keys share shorter prefixes.
+    const STEM_LENGTH: usize = 6;
 
     did_you_mean(word, known.iter().copied()).or_else(|| {
-        let stem = word.get(..STEM)?;
+        let stem = word.get(..STEM_LENGTH)?;
         let mut related = known.iter().filter(|key| key.starts_with(stem));
         match (related.next(), related.next()) {
             (Some(key), None) => Some(format!("did you mean `{key}`?")),
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_word_is_near() {
+    fn find_nearest_matches_only_similar_words() {
         let known = ["servers", "version", "config", "on"];
         assert_eq!(find_nearest("server", known), Some("servers"));
         assert_eq!(find_nearest("verison", known), Some("version"));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_reads_as_a_sentence() {
+    fn quote_list_formats_an_enumeration() {
         assert_eq!(quote_list(["a"]), "`a`");
         assert_eq!(quote_list(["a", "b", "c"]), "`a`, `b` and `c`");
     }

@@ -7,9 +7,9 @@ pub struct SourceSpan {
     pub line: usize,
     /// The column in characters, from 1.
     pub col: usize,
-    /// The first byte.
+    /// The byte offset at which the span starts.
     pub start: usize,
-    /// The byte behind the last.
+    /// The byte offset at which the span ends (exclusive).
     pub end: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The supported version that is nearest to one that is not.
+//! Suggests the supported version that is nearest to an unsupported version.
 
 use sdtd_catalog::release_line::{is_older_version, is_same_line, version_numbers};
 
@@ -16,8 +16,8 @@ pub(crate) fn suggest_version<'a>(
             .filter(char::is_ascii_digit)
             .collect::<String>()
     };
-    let is_slip = |version: &&str| !digits(text).is_empty() && digits(version) == digits(text);
-    if let Some(meant) = supported.clone().find(is_slip) {
+    let is_typo = |version: &&str| !digits(text).is_empty() && digits(version) == digits(text);
+    if let Some(meant) = supported.clone().find(is_typo) {
         return Some(format!("did you mean `{meant}`?"));
     }
 
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hint_never_leads_to_an_older_version() {
+    fn hint_never_suggests_avoidable_downgrade() {
         let supported = ["3.9.1", "3.9.0", "4.1.1", "2.7.0"];
         for (text, hint) in [
             ("3.7.0", "the next supported version is `3.9.1`."),

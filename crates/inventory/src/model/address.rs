@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn each_instance_of_a_host_has_a_port_of_its_own() {
+    fn each_instance_on_a_host_gets_its_own_outside_port() {
         let endpoint = |text: &str, own_port, nth| {
             let outside = parse_outside_address(text).ok().expect("an address");
             outside.endpoint_of_instance(own_port, nth)

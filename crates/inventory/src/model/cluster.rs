@@ -1,4 +1,4 @@
-//! The checked inventory: what should be.
+//! The validated inventory: the desired state of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,60 +18,60 @@ use super::firewall::Firewall;
 use super::process::{LibraryPackage, ProcessOptions};
 use super::security::ClusterSecurity;
 
-/// What should be: the cluster that a checked inventory describes.
+/// The desired state of a cluster, as a validated inventory describes it.
 ///
 /// Once the hosts' records are read, the hosts that left, were replaced or were renamed are added.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// Its name.
+    /// The cluster's name.
     pub name: ClusterName,
-    /// Precedes the names of its units, folders, links and users on the hosts, so that several
-    /// clusters can share them.
+    /// Prepended to the names of the cluster's units, directories, symlinks and users, so that
+    /// several clusters can share hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<ClusterName>,
-    /// Its hosts, in the inventory's order.
+    /// The cluster's hosts, in inventory order.
     pub hosts: IndexMap<HostName, Host>,
-    /// Its services, each after those that it needs. Packages that services need are included.
+    /// The cluster's services in dependency order, including the packages that they depend on.
     pub services: IndexMap<ServiceName, Service>,
-    /// Its topics.
+    /// The declared topics, by name.
     pub topics: BTreeMap<String, DesiredTopic>,
-    /// Its jobs.
+    /// The declared jobs, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<JobName, DesiredJob>,
-    /// Its connectors.
+    /// The declared connectors, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub connectors: BTreeMap<ConnectorName, DesiredConnector>,
-    /// The charts of its dashboard, in the order written.
+    /// The dashboard's charts, in inventory order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub charts: Vec<ChartSpec>,
-    /// Its apps. Each is also one of `services`, whose folder `Catalog::add_apps` makes from this
-    /// definition.
+    /// The declared apps. Each is also in `services`; `Catalog::add_apps` generates its service
+    /// folder from this definition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub apps: BTreeMap<ServiceName, AppDefinition>,
-    /// Its security and its users.
+    /// The cluster's security settings and users.
     #[serde(default, skip_serializing_if = "ClusterSecurity::is_unset")]
     pub security: ClusterSecurity,
-    /// Who may connect to its services; `None`: everyone.
+    /// The networks that may connect to the services; `None` allows everyone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub firewall: Option<Firewall>,
-    /// Whether drills are allowed on it.
+    /// Whether fault drills are allowed on this cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drills: bool,
     /// Replaced hosts, each with its replacement.
     /// They come from the hosts' records and from `sdtd replace`, not from the inventory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced: BTreeMap<HostName, HostReplacement>,
-    /// The present names of renamed hosts, by old name. They come from the hosts' records.
+    /// The current names of renamed hosts, by old name. They come from the hosts' records.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<HostName, HostName>,
 }
 
-/// The host that takes over the instances and IDs of a dead one.
+/// The host that takes over the instances and IDs of a dead host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostReplacement {
     /// The new host.
     pub by: HostName,
-    /// Whether the old host can be reached and has nothing of the cluster any more.
+    /// Whether the old host is reachable and no longer holds anything of the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gone: bool,
 }
@@ -86,16 +86,16 @@ pub(crate) type ServiceMap = IndexMap<ServiceName, Service>;
 /// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
-    /// Its name in the inventory.
+    /// The host's name in the inventory.
     pub name: HostName,
-    /// How other hosts and clients reach it: a name or an address.
+    /// The DNS name or IP address at which other hosts and clients reach this host.
     pub address: String,
-    /// The address at which clients outside the cluster's network reach it.
+    /// The address at which clients outside the cluster's network reach this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<OutsideAddress>,
-    /// How sdtd reaches it.
+    /// How sdtd connects to the host.
     pub connection: HostConnection,
-    /// Its rack, where the inventory names one.
+    /// The host's rack, if the inventory names one.
     pub rack: Option<String>,
     /// The memory that may be used, in MiB; by default all that the host reports.
     pub memory_mb: Option<u64>,
@@ -105,8 +105,8 @@ pub struct Host {
 }
 
 impl Cluster {
-    /// Sets the secrets of services, apps and jobs that are the password of a login, from the passwords
-    /// by login.
+    /// Copies login passwords into the secret settings of the services, apps and jobs that use
+    /// them.
     pub fn hand_out_passwords(
         &mut self,
         catalog: &Catalog,
@@ -164,8 +164,8 @@ impl Cluster {
 }
 
 impl Host {
-    /// Whether its address is a name that other hosts must resolve: not an IP address, nor that of
-    /// a local host.
+    /// Whether the host's address is a name that other hosts must resolve. False for an IP address
+    /// and for a local host.
     #[must_use]
     pub fn has_dns_name(&self) -> bool {
         let is_ip = self.address.parse::<std::net::IpAddr>().is_ok();
@@ -173,31 +173,31 @@ impl Host {
     }
 }
 
-/// How sdtd reaches a host: over SSH, or as a folder of this machine that stands for the host.
+/// How sdtd connects to a host: over SSH, or locally, with a directory as the host's root.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HostConnection {
-    /// Over SSH; what is not said here comes from the user's `~/.ssh/config`.
+    /// Over SSH. Unset options come from the user's `~/.ssh/config`.
     Ssh {
         /// The login name.
         user: Option<String>,
-        /// The port.
+        /// The SSH port.
         port: Option<u16>,
         /// The private key's file.
         key: Option<PathBuf>,
         /// An ssh configuration file read instead of the user's own.
         config: Option<PathBuf>,
-        /// The key exchange methods, as `KexAlgorithms` of ssh takes them.
+        /// The key exchange algorithms, in the syntax of ssh's `KexAlgorithms`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         kex: Option<String>,
-        /// For how many seconds without use the connection stays after a run.
+        /// How long the idle connection stays open after a run, in seconds.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         persist: Option<u64>,
     },
-    /// A folder of this machine that stands for a host, with a loopback address of its own.
+    /// A host simulated by a directory on this machine, with its own loopback address.
     Local {
-        /// The directory that stands for the host's root; none: a directory of sdtd's own, by
-        /// cluster and host.
+        /// The host's root directory. With `None`, sdtd derives one from the cluster and host
+        /// names.
         root: Option<PathBuf>,
     },
 }
@@ -221,28 +221,28 @@ impl HostConnection {
 /// A service of the inventory, with defaults for what the inventory leaves out.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Service {
-    /// Its name in the catalog.
+    /// The service's name in the catalog.
     pub name: ServiceName,
     /// The upstream version.
     pub version: String,
-    /// How far the inventory decides the version. The rest is decided by what the hosts have.
+    /// How precisely the inventory pins the version. The hosts' state decides what it leaves open.
     #[serde(skip)]
     pub version_choice: VersionChoice,
-    /// A package file of the user's own.
+    /// A user-supplied package file.
     pub package: Option<PathBuf>,
-    /// The services that it needs directly. Those that run processes are started first.
+    /// The service's direct dependencies. Dependencies that run processes are started first.
     pub needs: Vec<ServiceName>,
-    /// For each needed package that is too new for it, the service that is used instead. Both are
-    /// in `needs`.
+    /// Maps each dependency whose version is too new for this service to the package used instead.
+    /// Both are in `needs`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stand_ins: BTreeMap<ServiceName, ServiceName>,
-    /// The references that its templates, its connectors and its jobs use, such as `db.url`.
+    /// The references used by the service's templates, connectors and jobs, such as `db.url`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub references: BTreeSet<String>,
-    /// The secret settings of its connectors, by the name that stands for each in `${sdtd:NAME}`.
+    /// The secret settings of the service's connectors, keyed by the `NAME` in `${sdtd:NAME}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub connector_secrets: BTreeMap<String, String>,
-    /// The libraries of its jobs and of its `requirements` setting, by the names of their packages.
+    /// The libraries of the service's jobs and `requirements` setting, by package name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub libraries: BTreeMap<ServiceName, LibraryPackage>,
     /// The number of instances of each role, or their hosts.
@@ -251,7 +251,7 @@ pub struct Service {
     pub per_host: u16,
     /// The heap or cache in MiB; by default it is computed from the host's memory.
     pub heap_mb: Option<u64>,
-    /// Upstream keys.
+    /// Configuration keys of the upstream software, from `config:`.
     pub config: BTreeMap<String, String>,
     /// Ports by name, if they differ from the descriptor's.
     pub ports: BTreeMap<String, u16>,
@@ -261,13 +261,13 @@ pub struct Service {
     pub settings: BTreeMap<String, serde_json::Value>,
     /// Overrides for single hosts.
     pub hosts: BTreeMap<HostName, HostOverride>,
-    /// JVM options, environment variables and files for its processes.
+    /// JVM options, environment variables and files for the service's processes.
     #[serde(default, skip_serializing_if = "ProcessOptions::is_empty")]
     pub process: ProcessOptions,
     /// Additional process options for single roles.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub process_by_role: BTreeMap<RoleName, ProcessOptions>,
-    /// The files and folders below its `folder` settings that hosts don't get, for the plan.
+    /// The paths under the service's `folder` settings that are not uploaded. The plan lists them.
     #[serde(skip)]
     pub left_out_files: Vec<String>,
 }
@@ -275,12 +275,12 @@ pub struct Service {
 /// What the inventory says about the version of a service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum VersionChoice {
-    /// It names the version.
+    /// The inventory names an exact version.
     #[default]
     Exact,
-    /// It names a line, such as `3.9`. A cluster that runs a patch of this line keeps it.
+    /// The inventory names a release line, such as `3.9`. A cluster on this line keeps its patch.
     Line,
-    /// It has no `version:`. A cluster keeps the version that it runs.
+    /// The inventory has no `version:`. A cluster keeps the version that it runs.
     Unstated,
 }
 

@@ -9,13 +9,13 @@ use super::cluster::{Cluster, Service};
 /// A port at which clients reach a service through the load balancer.
 #[derive(Debug, Clone, Copy)]
 pub struct PlacedEndpoint<'a> {
-    /// The service that it belongs to.
+    /// The service that the endpoint belongs to.
     pub service: &'a Service,
     /// The role whose instances are behind the load balancer.
     pub role: &'a RoleName,
-    /// Its name in the descriptor.
+    /// The endpoint's name in the descriptor.
     pub name: &'a str,
-    /// Its definition in the descriptor.
+    /// The endpoint's definition in the descriptor.
     pub spec: &'a LoadBalancedEndpoint,
 }
 

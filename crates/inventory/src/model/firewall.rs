@@ -10,9 +10,9 @@ use sdtd_model::id::ServiceName;
 /// The networks from which clients may connect. The cluster's own hosts always may.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Firewall {
-    /// Those that may reach every service.
+    /// The networks that may reach every service.
     pub all: Vec<IpNet>,
-    /// Those that may reach one service or app.
+    /// The networks that may reach a particular service or app.
     pub by_service: BTreeMap<ServiceName, Vec<IpNet>>,
 }
 

@@ -46,15 +46,15 @@ pub enum ExtraFile {
     Text(String),
     /// Any other file: binary, large, or with a secret. Plans show only its name.
     Opaque {
-        /// Where its bytes come from.
+        /// The source of the file's content.
         from: FileSource,
-        /// The SHA-256 of its bytes.
+        /// The SHA-256 of the file's content.
         sha256: String,
     },
 }
 
 impl ExtraFile {
-    /// Returns its path on the operator's machine; `None` if it is no file there.
+    /// Returns the file's path on the operator's machine; `None` if it has another source.
     #[must_use]
     pub fn local_path(&self) -> Option<&Path> {
         match self {
@@ -67,7 +67,7 @@ impl ExtraFile {
     }
 }
 
-/// Returns the folders of this machine in which these files include Python wheels.
+/// Returns the local directories that contain the Python wheels among `files`.
 pub fn wheel_folders<'a>(files: impl Iterator<Item = &'a ExtraFile>) -> BTreeSet<PathBuf> {
     files
         .filter_map(ExtraFile::local_path)
@@ -84,15 +84,15 @@ pub enum LibraryPackage {
     Jars(BTreeMap<String, FileSource>),
     /// Python requirements.
     Wheels {
-        /// The text of their lock file.
+        /// The content of the requirements' lock file.
         lock: String,
-        /// The folders of this machine with wheels that no index has.
+        /// Local directories with wheels that are in no package index.
         local_folders: BTreeSet<PathBuf>,
     },
 }
 
 impl LibraryPackage {
-    /// Returns the name of a service's package of this kind. `content` identifies what is in it.
+    /// Returns the package's name: the service, the kind of library, and a hash of `content`.
     pub(crate) fn name(&self, service: &ServiceName, content: &str) -> Option<ServiceName> {
         let kind = match self {
             Self::Jars(_) => "jars",
@@ -119,8 +119,8 @@ pub enum FileSource {
     Inventory(String),
     /// A file on the operator's machine.
     Path(PathBuf),
-    /// A symbolic link with this relative target, which is another of the files.
+    /// A symlink with this relative target, which is another file of the same set.
     Link(PathBuf),
-    /// The jars of a lock file with this text, which become a folder.
+    /// The content of a jar lock file. The locked jars are installed as a directory.
     LockedJars(String),
 }

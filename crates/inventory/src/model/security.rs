@@ -12,8 +12,8 @@ use sdtd_model::security::{AuthorityCertificate, LoginPermissions, SecurityState
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SecuritySwitch {
-    /// The key is missing. A cluster with security refuses that, so that an old inventory can't
-    /// open it.
+    /// The key is missing. This is an error on a secured cluster, so that an outdated inventory
+    /// can't turn security off.
     #[default]
     Unset,
     /// `security: on`.
@@ -27,22 +27,21 @@ pub enum SecuritySwitch {
 pub struct ClusterSecurity {
     /// The value of `security:`.
     pub switch: SecuritySwitch,
-    /// The life of the instances' certificates in seconds.
+    /// The validity period of the instances' certificates, in seconds.
     pub certificate_life: u64,
     /// The logins of all users, each with the permissions of its user.
     pub logins: BTreeMap<LoginName, LoginPermissions>,
     /// The state for which files are rendered and ports are chosen: the recorded one, or that of a
     /// plan's phase.
     pub state: SecurityState,
-    /// The state that some instances may still have, in a phase of a plan that changes it.
+    /// The state that some instances may still be in during a phase of a security change.
     pub previous: Option<SecurityState>,
-    /// The authority that a plan introduces if it needs a new one.
+    /// The certificate authority that a plan introduces if it needs a new one.
     pub new_authority: Option<AuthorityCertificate>,
     /// The values of the variables in the secrets. Files that contain one are private.
     #[serde(skip)]
     pub secret_values: Vec<String>,
-    /// The time of the operator's machine at the start of the run, in seconds since 1970; 0 without
-    /// a session.
+    /// The Unix time on the operator's machine at the start of the run; 0 without a session.
     #[serde(skip)]
     pub now: u64,
 }

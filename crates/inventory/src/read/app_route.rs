@@ -8,23 +8,21 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use sdtd_catalog::app_definition::AppRoute;
-use sdtd_model::error_code::ErrorCode;
 
 use super::reader::{InventoryReader, describe_value};
-use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::quote_for_message;
 use crate::schema::keys::{ROUTE, RouteKey};
-use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+use crate::yaml::tree::{MapEntry, YamlNode};
 
 /// The user's own certificate for a route.
 pub(super) struct RouteCertificate {
     /// The certificate, its chain and its key.
     pub pem: String,
-    /// The canonical paths of the files that it was read from.
+    /// The canonical paths of the PEM files.
     pub files: Vec<PathBuf>,
 }
 
-/// Returns `None` if it has reported an error.
+/// Reads `route:` and its certificate, if any. Returns `None` after reporting an error.
 pub(super) fn read_route(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -60,17 +58,17 @@ pub(super) fn read_url_path(reader: &mut InventoryReader<'_>, entry: &MapEntry) 
     }
     let cause = format!("{} is not a valid path", describe_value(&entry.node));
     let help = "begin with `/`, and use only letters, digits, `/`, `-`, `.`, `_` and `~`";
-    refuse(reader, &entry.node, cause, help)
+    reader.refuse_value(&entry.node, cause, help)
 }
 
 fn read_host_names(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<Vec<String>> {
     let mut names = Vec::new();
-    for item in one_or_several(node) {
+    for item in node.as_list() {
         let name = reader.read_nonempty_text(item, "`host`")?;
         if !has_only(name, "-.") || name.starts_with(['-', '.']) {
             let cause = format!("{} is not a host name", describe_value(item));
             let help = "write whole names without a scheme or a port: `host: [example.org, www.example.org]`";
-            return refuse(reader, item, cause, help);
+            return reader.refuse_value(item, cause, help);
         }
         names.push(name.to_lowercase());
     }
@@ -81,14 +79,14 @@ fn read_certificate(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option
     let help = "name the PEM files with the certificate and its key: `certificate: [fullchain.pem, privkey.pem]`";
     let mut pem = String::new();
     let mut files = Vec::new();
-    for item in one_or_several(node) {
+    for item in node.as_list() {
         let path = reader.read_path(item, "`certificate`")?;
         files.extend(path.canonicalize());
         match std::fs::read_to_string(&path) {
             Ok(text) => pem.extend(pem_lines(&text).map(|line| format!("{line}\n"))),
             Err(error) => {
                 let cause = format!("{} can't be read: {error}", describe_value(item));
-                return refuse(reader, item, cause, help);
+                return reader.refuse_value(item, cause, help);
             }
         }
     }
@@ -102,7 +100,7 @@ fn read_certificate(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option
             "the key of `certificate` has a passphrase",
             "write a copy without it: `openssl pkey -in KEY -out PLAIN`",
         )
-    } else if has_foreign_key(&pem) {
+    } else if has_mismatched_key(&pem) {
         (
             "the key of `certificate` does not belong to its first certificate",
             "name the key that it was issued for, and your own certificate before its chain",
@@ -110,11 +108,12 @@ fn read_certificate(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option
     } else {
         return Some(RouteCertificate { pem, files });
     };
-    refuse(reader, node, cause.to_owned(), help)
+    reader.refuse_value(node, cause.to_owned(), help)
 }
 
-/// Kinds of keys that rustls does not know are left to the load balancer's own check.
-fn has_foreign_key(pem: &str) -> bool {
+/// Whether the private key does not match the first certificate. Key types that rustls does not
+/// support are left to the load balancer's own check.
+fn has_mismatched_key(pem: &str) -> bool {
     let chain = CertificateDer::pem_slice_iter(pem.as_bytes()).flatten();
     PrivateKeyDer::from_pem_slice(pem.as_bytes()).is_ok_and(|key| {
         let pair = CertifiedKey::from_der(chain.collect(), key, &ring::default_provider());
@@ -132,25 +131,8 @@ fn pem_lines(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn one_or_several(node: &YamlNode) -> &[YamlNode] {
-    match &node.value {
-        YamlValue::Seq(items) => items,
-        _ => std::slice::from_ref(node),
-    }
-}
-
-/// Whether a text has only ASCII letters, digits and these signs.
-pub(super) fn has_only(text: &str, signs: &str) -> bool {
+/// Whether `text` consists only of ASCII letters, digits and the characters in `punctuation`.
+pub(super) fn has_only(text: &str, punctuation: &str) -> bool {
     text.chars()
-        .all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
-}
-
-fn refuse<T>(
-    reader: &mut InventoryReader<'_>,
-    node: &YamlNode,
-    cause: String,
-    help: &str,
-) -> Option<T> {
-    reader.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
-    None
+        .all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c))
 }

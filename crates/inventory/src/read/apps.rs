@@ -1,10 +1,10 @@
 //! Reads `apps:`, and turns each app into a service. `docs/design/apps.md` explains how.
 //!
-//! 1. The keys that say how an app runs make its [`AppDefinition`], from which the catalog makes a
-//!    service's folder.
+//! 1. The keys that describe how an app runs form its [`AppDefinition`], from which the catalog
+//!    generates a service folder.
 //! 2. `from` and `on` become an entry under `services:`, so that all rules for services apply to
 //!    apps too.
-//! 3. The values of its secrets become secret settings of that service.
+//! 3. The values of the app's secrets become secret settings of that service.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,16 +34,16 @@ use crate::model::cluster::Cluster;
 use crate::schema::keys::{APP, AppKey, RUNS};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The most characters of an app's name. Its user has 32 at most, with `app-` and the cluster's
-/// prefix.
-const LONGEST_NAME: usize = 28;
-/// The most seconds that an instance may take to stop.
-const LONGEST_STOP: u64 = 3600;
-/// The variables that the launcher gives each app.
+/// The maximum length of an app's name. The app's system user name, which includes `app-` and the
+/// cluster's prefix, is limited to 32 characters.
+const MAX_NAME_LENGTH: usize = 28;
+/// The upper limit of an app's `stop_within`, in seconds.
+const MAX_STOP_SECONDS: u64 = 3600;
+/// The environment variables that the launcher sets for each app.
 const LAUNCHER_VARIABLES: [&str; 6] =
     ["APP_DATA", "APP_HOST", "APP_NAME", "BIND", "PORT", "TMPDIR"];
 
-/// The apps of an inventory, between their reading and their place in the cluster.
+/// The apps of an inventory after parsing, before they are stored in the cluster.
 #[derive(Default)]
 pub(crate) struct InventoryApps {
     definitions: BTreeMap<ServiceName, AppDefinition>,
@@ -99,7 +99,8 @@ impl InventoryApps {
 
     /// Stores the apps' definitions and secrets in a cluster.
     pub(crate) fn store_in_cluster(self, reader: &InventoryReader<'_>, cluster: &mut Cluster) {
-        // A secret's file may lie in an app's folder, and a static site would publish it.
+        // A secret's source file may be inside an app's folder, where a static site would publish
+        // it.
         if !reader.secret_sources.is_empty() {
             for app in cluster.services.values_mut().filter(|app| app.is_app()) {
                 let files = &mut app.process.files;
@@ -120,7 +121,7 @@ impl InventoryApps {
         cluster.apps = self.definitions;
     }
 
-    /// Whether an app reaches itself by following `needs`.
+    /// Whether an app is part of a dependency cycle through `needs`.
     fn needs_itself(&self, name: &str) -> bool {
         let mut reached = BTreeSet::new();
         let mut queue = vec![name];
@@ -185,14 +186,14 @@ fn read_app_name(
     entry: &MapEntry,
 ) -> Option<ServiceName> {
     let prefix = root.find_path(&["prefix"]).and_then(scalar_text);
-    let longest = LONGEST_NAME.saturating_sub(prefix.map_or(0, |prefix| prefix.len() + 1));
+    let max_length = MAX_NAME_LENGTH.saturating_sub(prefix.map_or(0, |prefix| prefix.len() + 1));
     let cause = match entry.key.parse::<ServiceName>() {
         Err(error) => error.to_string(),
         Ok(name) if reader.context.catalog.service_folder(&name).is_some() => {
             format!("`{name}` is the name of a service")
         }
-        Ok(name) if entry.key.len() > longest => {
-            format!("`{name}` has more than {longest} characters")
+        Ok(name) if entry.key.len() > max_length => {
+            format!("`{name}` has more than {max_length} characters")
         }
         Ok(name) => return Some(name),
     };
@@ -256,7 +257,7 @@ impl AppReader<'_, '_> {
         Some(map_entry(&entry.key, entry.key_span, entries))
     }
 
-    /// Moves the variables into the definition. The app needs each service that it refers to.
+    /// Moves the variables into the definition. Each referenced service becomes a dependency.
     fn store_variables(&mut self) {
         let variables = std::mem::take(&mut self.variables);
         for reference in &variables.references {
@@ -273,7 +274,7 @@ impl AppReader<'_, '_> {
         self.app.references = variables.references;
     }
 
-    /// Returns `None` if it gave up on the value, which it has reported.
+    /// Reads one key of the app. Returns `None` after reporting an invalid value.
     fn read_option(&mut self, key: AppKey, option: &MapEntry) -> Option<()> {
         let name = option.key.as_str();
         let node = &option.node;
@@ -311,9 +312,9 @@ impl AppReader<'_, '_> {
                 self.app.ready_within = self.reader.read_seconds(node, name, 10, 6 * 3600)?;
             }
             AppKey::StopWithin => {
-                self.app.stop_within = self.reader.read_seconds(node, name, 1, LONGEST_STOP)?
+                self.app.stop_within = self.reader.read_seconds(node, name, 1, MAX_STOP_SECONDS)?
             }
-            // They become keys of the app's service, and are checked there.
+            // `from` and `on` become keys of the app's service, and are validated there.
             AppKey::From | AppKey::On => {}
         }
         Some(())
@@ -404,7 +405,7 @@ impl AppReader<'_, '_> {
     fn read_timezone(&mut self, node: &YamlNode) -> Option<String> {
         let name = self.reader.read_nonempty_text(node, "`timezone`")?;
         let zones = jiff::tz::db();
-        // Without a database here, the host finds out.
+        // Without a local time zone database, validation is left to the host.
         if zones.is_definitively_empty() {
             return Some(name.to_owned());
         }
@@ -412,7 +413,10 @@ impl AppReader<'_, '_> {
             return Some(spelled.to_owned());
         }
 
-        let known = Vec::from_iter(zones.available().map(|zone| zone.to_string()));
+        let known = zones
+            .available()
+            .map(|zone| zone.to_string())
+            .collect::<Vec<_>>();
         let help = did_you_mean(name, known.iter().map(String::as_str))
             .unwrap_or_else(|| "write a name such as `Europe/Paris`".to_owned());
         let cause = format!("there is no time zone {}", describe_value(node));
@@ -475,7 +479,7 @@ impl AppReader<'_, '_> {
 }
 
 /// Escapes the variables in the apps' `run` and `env` that are set on the hosts, such as `${PORT}`,
-/// so that those of this machine don't replace them.
+/// so that they are not expanded from the operator's environment.
 pub(crate) fn escape_host_variables(apps: &mut YamlNode) {
     for app in entries_mut(apps) {
         let launchers = LAUNCHER_VARIABLES.map(str::to_owned);

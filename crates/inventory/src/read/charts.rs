@@ -13,8 +13,9 @@ use crate::model::cluster::ServiceMap;
 use crate::schema::keys::{self, ChartKey};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 
-/// The most charts of an inventory. Each has a consumer while their page is open.
-const MOST_CHARTS: usize = 12;
+/// The maximum number of charts in an inventory. Each runs a consumer while the charts page is
+/// open.
+const MAX_CHARTS: usize = 12;
 
 /// Reads `charts:`, in the order written.
 pub(crate) fn read_charts(
@@ -40,8 +41,8 @@ pub(crate) fn read_charts(
     }
 
     let entries = reader.map_entries(&all.node, "`charts`");
-    if let Some(extra) = entries.get(MOST_CHARTS) {
-        let cause = format!("there can be {MOST_CHARTS} charts at most");
+    if let Some(extra) = entries.get(MAX_CHARTS) {
+        let cause = format!("there can be {MAX_CHARTS} charts at most");
         let finding = Finding::error(ErrorCode::InvalidValue, extra.key_span, cause);
         reader.add_finding(finding.with_help("draw several lines in one chart with `by`"));
     }
@@ -85,8 +86,8 @@ fn read_chart(
                 }
             }
             ChartKey::Window => {
-                let (least, most) = ChartSpec::WINDOWS_S.into_inner();
-                let seconds = reader.read_seconds(node, "window", least, most);
+                let (min, max) = ChartSpec::WINDOWS_S.into_inner();
+                let seconds = reader.read_seconds(node, "window", min, max);
                 chart.window_s = seconds.unwrap_or(chart.window_s);
             }
         }

@@ -1,6 +1,7 @@
-//! Reads `config:`, a map of upstream keys: those of the service's own configuration.
+//! Reads `config:`, a map of upstream keys: the configuration keys of the service's own software.
 //!
-//! A key that sdtd sets itself is refused. An unknown key only gives a warning, and is passed on.
+//! A key that sdtd sets itself is an error. An unknown key is only a warning, and is passed
+//! through.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +35,8 @@ impl UpstreamKeys<'_> {
         parse_known_keys(self.known.unwrap_or_default()).map(|(pattern, _)| pattern)
     }
 
-    /// Says what a key takes, if its type is known and the value is of another.
+    /// Describes the expected type if `value` does not match the key's known type; otherwise
+    /// `None`.
     fn describe_expected_value(&self, key: &str, value: &str) -> Option<String> {
         let mut known = parse_known_keys(self.known.unwrap_or_default());
         let (_, value_type) = known.find(|(name, _)| *name == key)?;
@@ -43,7 +45,7 @@ impl UpstreamKeys<'_> {
         let value = &value.trim().replace(", ", ",");
         match value_type {
             "" => None,
-            // Some services replace such a reference themselves.
+            // Some services expand `${…}` themselves, so the value's type is unknown.
             _ if value.contains("${") => None,
             lists if lists.contains(',') && value.is_empty() => None,
             "integer" => value
@@ -63,7 +65,7 @@ impl UpstreamKeys<'_> {
         }
     }
 
-    /// Without a list, every key is known.
+    /// Whether `key` is in the list of known keys. Without a list, every key counts as known.
     fn is_known(&self, key: &str) -> bool {
         self.patterns().next().is_none()
             || self
@@ -182,7 +184,7 @@ fn describe_unit(key: &str) -> &'static str {
 }
 
 fn short_plain_text(node: &YamlNode) -> Option<String> {
-    const LONGEST: usize = 80;
+    const MAX_LENGTH: usize = 80;
     let text = match &node.value {
         YamlValue::Scalar(scalar) => scalar.written.as_ref().unwrap_or(&scalar.text).clone(),
         YamlValue::Seq(items) => {
@@ -191,7 +193,7 @@ fn short_plain_text(node: &YamlNode) -> Option<String> {
         }
         YamlValue::Null | YamlValue::Map(_) => return None,
     };
-    let is_short = !text.is_empty() && text.chars().count() <= LONGEST;
+    let is_short = !text.is_empty() && text.chars().count() <= MAX_LENGTH;
     (is_short && !text.chars().any(char::is_control)).then_some(text)
 }
 
@@ -224,7 +226,7 @@ mod tests {
     use super::matches_key_pattern;
 
     #[test]
-    fn a_family_of_keys_matches_by_its_beginning() {
+    fn wildcard_pattern_matches_by_prefix() {
         assert!(matches_key_pattern(
             "listener.name.*",
             "listener.name.internal.x"

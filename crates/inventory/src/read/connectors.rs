@@ -1,10 +1,11 @@
 //! Reads `connectors:`.
 //!
 //! 1. A connector gets the defaults of its service and of its class.
-//! 2. Its settings are stored in a topic, where others may read them. So secrets and references
-//!    leave them: `${sdtd:NAME}` stands for each, and the service's hosts keep the values.
-//! 3. The service needs all that its connectors refer to. That is why they are read first.
-//! 4. Its login may use the topics that they name.
+//! 2. A connector's settings are stored in a topic that others may read. Secrets and references are
+//!    therefore replaced by `${sdtd:NAME}` placeholders, whose values stay on the service's hosts.
+//! 3. Every service that a connector references becomes a dependency of the connectors' service, so
+//!    connectors are read before services.
+//! 4. The service's login gets access to the topics that the connectors name.
 
 use std::collections::BTreeMap;
 
@@ -25,22 +26,22 @@ use crate::model::security::ClusterSecurity;
 use crate::schema::keys::{self, CONFIG};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The connectors of an inventory, between their reading and their place in the cluster.
+/// The connectors of an inventory after parsing, before they are stored in the cluster.
 #[derive(Default)]
 pub(crate) struct InventoryConnectors {
     connectors: BTreeMap<ConnectorName, DesiredConnector>,
     references: Vec<ReferenceUse>,
-    /// By the name that stands for each in the settings.
+    /// The secret values, keyed by the `NAME` in their `${sdtd:NAME}` placeholder.
     secrets: BTreeMap<String, String>,
     topics: Vec<TopicUse>,
 }
 
 /// A topic that a connector names.
 struct TopicUse {
-    /// With `*` at its end if it is a prefix.
+    /// The topic's name, or a prefix followed by `*`.
     name: String,
     is_written: bool,
-    /// `None` for one that a default names.
+    /// The position in the inventory; `None` if the topic comes from a default setting.
     span: Option<SourceSpan>,
 }
 
@@ -55,12 +56,12 @@ struct ConnectorEngine<'a> {
 struct ConnectorSetting {
     text: String,
     references: Vec<String>,
-    /// Whether a variable of this machine or of the secrets is part of it.
+    /// Whether the value uses a variable from the operator's environment or from the secrets.
     has_variable: bool,
     span: Option<SourceSpan>,
 }
 
-/// Reads `connectors:`. One without a valid name or class is left out.
+/// Reads `connectors:`. A connector without a valid name or class is skipped.
 pub(crate) fn read_connectors(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -71,22 +72,23 @@ pub(crate) fn read_connectors(
         return all;
     };
 
-    let engines = Vec::from_iter(
-        reader
-            .context
-            .catalog
-            .iter()
-            .filter_map(|(service, folder)| {
-                let spec = folder.descriptor.connectors.as_ref()?;
-                Some(ConnectorEngine { service, spec })
-            }),
-    );
-    let listed = engines.iter().find(|one| {
-        root.find_path(&["services", one.service.as_str()])
+    let engines = reader
+        .context
+        .catalog
+        .iter()
+        .filter_map(|(service, folder)| {
+            let spec = folder.descriptor.connectors.as_ref()?;
+            Some(ConnectorEngine { service, spec })
+        })
+        .collect::<Vec<_>>();
+    let listed = engines.iter().find(|engine| {
+        root.find_path(&["services", engine.service.as_str()])
             .is_some()
     });
     let Some(engine) = listed.copied() else {
-        let name = engines.first().map_or("NAME", |one| one.service.as_str());
+        let name = engines
+            .first()
+            .map_or("NAME", |engine| engine.service.as_str());
         let cause = "no service in this inventory runs connectors";
         let finding = Finding::error(ErrorCode::MissingKey, section.key_span, cause);
         reader.add_finding(finding.with_help(format!("add `{name}: {{}}` under `services`")));
@@ -169,7 +171,7 @@ fn read_class<'n>(
         return None;
     };
 
-    // Only the workers know the classes of plugins, so a near miss is no more than a warning.
+    // Only the workers know the plugins' classes, so a likely typo is only a warning.
     let class = reader.read_nonempty_text(node, "`class`")?;
     if !engine.classes.contains_key(class)
         && let Some(help) = did_you_mean(class, known)
@@ -181,7 +183,7 @@ fn read_class<'n>(
     Some(class)
 }
 
-/// Reports the keys that a class needs and does not get, and those that it would ignore.
+/// Reports missing required keys of a connector class, and keys that the class would ignore.
 fn check_keys(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -192,8 +194,15 @@ fn check_keys(
     let what = format!("connector `{}`", entry.key);
     let with_values = [&class.required, &class.defaults, &engine.defaults];
     let known = with_values.into_iter().flat_map(|keys| keys.keys());
-    let known = Vec::from_iter(known.chain(&class.optional).map(String::as_str));
-    let own = Vec::from_iter(known.iter().copied().filter(|key| !key.contains('.')));
+    let known = known
+        .chain(&class.optional)
+        .map(String::as_str)
+        .collect::<Vec<_>>();
+    let own = known
+        .iter()
+        .copied()
+        .filter(|key| !key.contains('.'))
+        .collect::<Vec<_>>();
 
     for field in given {
         if !known.iter().any(|key| matches_key_pattern(key, &field.key)) {
@@ -277,7 +286,7 @@ impl InventoryConnectors {
             .insert(name, DesiredConnector { service, config });
     }
 
-    /// Notes the topics in a setting, and returns whether it is one that names topics.
+    /// Records the topics that a setting names. Returns whether `key` is a topic setting.
     fn add_topics(
         &mut self,
         engine: &ConnectorEngineSpec,
@@ -306,8 +315,8 @@ impl InventoryConnectors {
         self.references.iter().cloned()
     }
 
-    /// Gives the service the connectors' secrets, and its login their topics. Warns of topics that
-    /// the inventory does not have, and returns the connectors.
+    /// Stores the connectors' secrets in their service, and grants its login access to their
+    /// topics. Warns about topics that the inventory does not declare, and returns the connectors.
     pub(crate) fn complete(
         self,
         reader: &mut InventoryReader<'_>,
@@ -316,7 +325,7 @@ impl InventoryConnectors {
         security: &mut ClusterSecurity,
     ) -> BTreeMap<ConnectorName, DesiredConnector> {
         let first = self.connectors.values().next();
-        let Some(service) = first.and_then(|one| services.get_mut(&one.service)) else {
+        let Some(service) = first.and_then(|connector| services.get_mut(&connector.service)) else {
             return BTreeMap::new();
         };
         service.connector_secrets = self.secrets;

@@ -1,4 +1,4 @@
-//! Reads `data:`, the folders on the hosts that keep what must not be lost.
+//! Reads `data:`, the directories on the hosts that hold a service's persistent data.
 
 use sdtd_model::error_code::ErrorCode;
 
@@ -45,7 +45,7 @@ pub(super) fn read_folders(
 
 fn read_folder(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
     /// Folders whose files don't survive a reboot.
-    const LOST: [&str; 7] = [
+    const VOLATILE_FOLDERS: [&str; 7] = [
         "/tmp", "/var/tmp", "/run", "/var/run", "/dev", "/proc", "/sys",
     ];
 
@@ -71,7 +71,7 @@ fn read_folder(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<Stri
             "the path of a data folder can't contain spaces, commas, colons or quotes",
             "write a path such as `/mnt/usb/data`",
         )
-    } else if LOST.iter().any(within) {
+    } else if VOLATILE_FOLDERS.iter().any(within) {
         (
             "files in this folder are lost when the host reboots",
             "use a folder on a disk, such as `/var/lib/data`",

@@ -1,10 +1,10 @@
-//! Completes what each service needs, and reports what the inventory lacks of that.
+//! Resolves each service's dependencies, and reports those that are missing from the inventory.
 //!
-//! 1. A service needs what its descriptor asks for with its settings, and the services whose
-//!    references it uses. Some others it uses only if the inventory has them.
-//! 2. A needed service without processes, such as Java, is added.
-//! 3. Any other is reported once, whoever needs it. The help has all lines that it takes, so that
-//!    pasting them ends the matter.
+//! 1. A service depends on the services that its descriptor requires for its settings, and on those
+//!    whose references it uses. Optional dependencies count only if the inventory lists them.
+//! 2. A dependency without processes, such as Java, is added automatically.
+//! 3. Any other missing dependency is reported once, however many services need it. The help lists
+//!    all entries to add, including transitive ones, so that pasting them fixes the error.
 
 use indexmap::IndexMap;
 
@@ -36,7 +36,10 @@ pub(super) fn add_dependencies(
 
     let mut missing: IndexMap<ServiceName, Vec<ServiceName>> = IndexMap::new();
     let mut index = 0;
-    while let Some(service) = services.get_index(index).map(|(_, one)| one.clone()) {
+    while let Some(service) = services
+        .get_index(index)
+        .map(|(_, service)| service.clone())
+    {
         index += 1;
         for need in service.needs {
             // A misspelt service is reported already: don't report it as a missing one too.
@@ -55,7 +58,11 @@ pub(super) fn add_dependencies(
         }
     }
 
-    let mut listed = Vec::from_iter(services.keys().chain(missing.keys()).cloned());
+    let mut listed = services
+        .keys()
+        .chain(missing.keys())
+        .cloned()
+        .collect::<Vec<_>>();
     for (need, users) in &missing {
         let lines = lines_to_add(catalog, hosts, need, &mut listed);
         let gap = MissingService { need, users, lines };
@@ -80,10 +87,12 @@ fn complete_needs(
         let owner = catalog.reference_spec(reference);
         owner.is_none_or(|(owner, _)| services.contains_key(owner))
     });
-    let of_service = references.iter().filter(|one| one.service == service.name);
-    used.extend(of_service.map(|one| one.reference.clone()));
+    let of_service = references
+        .iter()
+        .filter(|usage| usage.service == service.name);
+    used.extend(of_service.map(|usage| usage.reference.clone()));
 
-    for (owner, spec) in used.iter().filter_map(|one| catalog.reference_spec(one)) {
+    for (owner, spec) in used.iter().filter_map(|name| catalog.reference_spec(name)) {
         let mut more = vec![owner.clone()];
         if let Some(owner) = services.get(owner) {
             more.extend(services_in_use(spec.needs(), owner, services));
@@ -100,8 +109,8 @@ fn complete_needs(
     service.needs = needs;
 }
 
-/// Returns the dependencies that are required with the settings of `of`, or used because they are
-/// there.
+/// Returns the dependencies that the settings of `of` require, plus the optional ones that are in
+/// `services`.
 fn services_in_use(
     dependencies: &[ServiceDependency],
     of: &Service,
@@ -114,8 +123,8 @@ fn services_in_use(
     in_use.map(|need| need.service().clone()).collect()
 }
 
-/// Returns the entries for a service and for all that it needs in turn, except the `listed` ones,
-/// to which it adds these.
+/// Returns the inventory entries for a service and its transitive dependencies. Dependencies in
+/// `listed` are skipped; new ones are appended to `listed`.
 fn lines_to_add(
     catalog: &Catalog,
     hosts: &HostMap,
@@ -142,9 +151,9 @@ fn lines_to_add(
 /// A service that the inventory lacks.
 struct MissingService<'a> {
     need: &'a ServiceName,
-    /// The services that need it; at least one.
+    /// The services that depend on the missing service; never empty.
     users: &'a [ServiceName],
-    /// The entries to add; none if the catalog lacks it too.
+    /// The inventory entries to add; empty if the service is not in the catalog either.
     lines: Vec<String>,
 }
 
@@ -161,10 +170,10 @@ impl MissingService<'_> {
         let mut spans = Vec::new();
         let mut alternatives = Vec::new();
         for user in self.users {
-            let program = references.iter().find_map(|one| {
-                let (owner, _) = catalog.reference_spec(&one.reference)?;
-                let is_cause = one.service == *user && owner == need;
-                one.user.as_ref().filter(|_| is_cause)
+            let program = references.iter().find_map(|usage| {
+                let (owner, _) = catalog.reference_spec(&usage.reference)?;
+                let is_cause = usage.service == *user && owner == need;
+                usage.user.as_ref().filter(|_| is_cause)
             });
             let entry = entries.iter().find(|entry| entry.key == user.as_str());
             spans.extend(program.map(|(_, span)| *span));
@@ -190,7 +199,7 @@ impl MissingService<'_> {
         }
 
         let mut help = format!("add {} under `services`", self.lines.join(" and "));
-        // An alternative helps only if all who need the service have one.
+        // Suggest alternative settings only if every dependent service has one.
         if let Some(settings) = alternatives.into_iter().collect::<Option<Vec<_>>>() {
             help += &format!(", or {}", settings.join(" and "));
         }
@@ -201,7 +210,7 @@ impl MissingService<'_> {
 
 /// Returns the shortest entry for a service under `services`, such as `db: {}`.
 ///
-/// It has only the counts without a default. The defaults fit any number of hosts and any mode.
+/// The entry sets only counts that have no default. Defaults fit any number of hosts and any mode.
 fn smallest_entry(folder: &ServiceFolder, name: &ServiceName) -> String {
     let settings = folder.descriptor.default_settings();
     let mut required = Vec::new();
@@ -223,8 +232,8 @@ fn smallest_entry(folder: &ServiceFolder, name: &ServiceName) -> String {
     }
 }
 
-/// Returns a setting with which `of` does not depend on `need`, as the words after "add"; `None` if
-/// there is none.
+/// Returns a setting that removes the dependency of `of` on `need`, worded to follow "add" in a
+/// help text; `None` if there is no such setting.
 fn setting_without_dependency(
     folder: &ServiceFolder,
     of: &Service,

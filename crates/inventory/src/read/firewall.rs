@@ -16,7 +16,7 @@ use crate::yaml::tree::{YamlNode, YamlValue};
 /// The key under `allow:` that stands for every service.
 const ALL: &str = "all";
 
-/// Returns `None` if the inventory has no `firewall:`, or no host that could have one.
+/// Reads `firewall:`. Returns `None` if the key is missing or not a map, or if all hosts are local.
 pub(crate) fn read_firewall(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -45,7 +45,7 @@ pub(crate) fn read_firewall(
                 firewall.all = networks;
             } else {
                 let known = services.keys().map(|name| name.as_str()).chain([ALL]);
-                reader.report_unknown_key(entry, "`allow`", &Vec::from_iter(known));
+                reader.report_unknown_key(entry, "`allow`", &known.collect::<Vec<_>>());
             }
         }
     }
@@ -79,7 +79,8 @@ fn read_network(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<IpN
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
     let help = match network {
         Ok(network) if network == network.trunc() => return Some(network),
-        // This is how `ip address` shows one machine, but it would let in all its neighbours.
+        // `ip address` shows a single machine in this form, but as a rule it would allow the whole
+        // subnet.
         Ok(network) => format!(
             "write `{}` for that machine, or `{}` for its whole network",
             network.addr(),

@@ -5,8 +5,8 @@ use sdtd_model::id::HostName;
 use crate::diagnostics::nearest::quote_for_message;
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 
-/// The longest list of hosts that is written out in a message.
-const MOST_SHOWN: usize = 8;
+/// The maximum number of hosts that a message lists.
+const MAX_SHOWN_HOSTS: usize = 8;
 
 /// Suggests a valid name for a host from its address or its invalid name; for an IP address, `h`
 /// and the number `nth`.
@@ -32,7 +32,7 @@ pub(super) fn corrected_host_line(entry: &MapEntry, name: &HostName) -> String {
     let key = &entry.key;
     let is_address = crate::model::address::check_address(key).is_ok();
     match &entry.node.value {
-        // The address stands before the colon, the name behind it.
+        // The key and the value are swapped: `address: name`.
         YamlValue::Scalar(scalar)
             if is_ip_address(key) && scalar.text.parse::<HostName>().is_ok() =>
         {
@@ -64,9 +64,9 @@ pub(super) fn corrected_host_map(items: &[YamlNode]) -> Option<String> {
         .iter()
         .zip(1..)
         .map(|(item, nth)| corrected_list_item(item, nth));
-    let lines: Option<Vec<String>> = lines.take(MOST_SHOWN).collect();
+    let lines: Option<Vec<String>> = lines.take(MAX_SHOWN_HOSTS).collect();
     let lines = lines.filter(|lines| !lines.is_empty())?;
-    let more = if items.len() > MOST_SHOWN {
+    let more = if items.len() > MAX_SHOWN_HOSTS {
         ", …"
     } else {
         ""
@@ -97,7 +97,7 @@ fn corrected_list_item(item: &YamlNode, nth: usize) -> Option<String> {
     Some(format!("{name}: {address}"))
 }
 
-/// Returns a single value as the user wrote it, without what its variables hold.
+/// Returns a scalar as the user wrote it, before variable substitution.
 fn written_text(node: &YamlNode) -> Option<String> {
     match &node.value {
         YamlValue::Scalar(scalar) => Some(scalar.written.as_ref().unwrap_or(&scalar.text).clone()),
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_made_of_addresses_and_of_what_is_nearly_a_name() {
+    fn host_name_is_suggested_from_address_or_invalid_name() {
         for (text, name) in [
             ("10.0.0.1", "h3"),
             ("pi1.example.org", "pi1"),

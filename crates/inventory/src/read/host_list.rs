@@ -7,12 +7,12 @@ use sdtd_model::id::HostName;
 use crate::model::address;
 
 /// The maximum number of hosts in a range; a longer one is most likely a typing error.
-const LONGEST: u32 = 1000;
+const MAX_RANGE_LENGTH: u32 = 1000;
 
 /// Parses hosts such as `pi[1-5].local db=10.0.0.7` to (name, address) pairs.
 ///
-/// Hosts are separated by commas or blanks. One without `NAME=` gets a name that is derived from
-/// its address.
+/// Hosts are separated by commas or whitespace. A host without `NAME=` gets a name derived from its
+/// address.
 ///
 /// # Errors
 /// One problem for each invalid or repeated address or name, or one for an empty list.
@@ -75,11 +75,11 @@ fn expand_range(part: &str) -> Result<Vec<(Option<&str>, String)>, Problem> {
             .map_err(|_| wrong("the brackets contain no numbers"))
     };
     let (first, last) = (number(from)?, number(to)?);
-    if last < first || last - first >= LONGEST {
+    if last < first || last - first >= MAX_RANGE_LENGTH {
         return Err(wrong("the range is empty or too long"));
     }
 
-    // `[01-12]` keeps its zeros.
+    // `[01-12]` keeps its leading zeros.
     let width = if from.starts_with('0') { from.len() } else { 0 };
     let host_with_number = |n: u32| (None, format!("{before}{n:0width$}{after}"));
     Ok((first..=last).map(host_with_number).collect())
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_get_names_by_their_addresses() {
+    fn host_names_are_derived_from_addresses() {
         for (text, wanted) in [
             ("pi1.local, pi2.local", "pi1=pi1.local pi2=pi2.local"),
             (
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wrong_is_told() {
+    fn every_invalid_host_is_reported() {
         let problems = parse_host_list("pi_1 pi2:22 a a x=b x=c pi[5-1] pi[1 p=pi[1-2] [a-b]");
         let problems = problems.expect_err("nearly all of it is wrong");
         assert_eq!(problems.len(), 8, "{problems:?}");

@@ -32,11 +32,11 @@ struct HostDraft<'n> {
     ssh: Option<(SshSettings, SourceSpan)>,
 }
 
-/// What the reading of one host needs to know of the others.
+/// The state that is shared across hosts while `hosts:` is read.
 struct HostListState {
     common_ssh: Option<SshSettings>,
     seen: SeenValues,
-    /// The local hosts so far, including the one that is being read.
+    /// The number of local hosts so far, including the current one.
     locals: u32,
 }
 
@@ -126,7 +126,8 @@ pub(crate) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
     hosts
 }
 
-/// For an invalid name it returns the suggested one, so that the host's values are still checked.
+/// Reads a host's name. An invalid name is reported and replaced by the suggested name, so that the
+/// host's values are still checked.
 fn read_host_name(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -332,7 +333,8 @@ fn finish_host(
     }
 }
 
-/// Returns a local host's address, if one is given, even one that it reports.
+/// Returns a local host's address, if given. A non-loopback address is reported, but still
+/// returned.
 fn read_local_address(
     reader: &mut InventoryReader<'_>,
     given: Option<(&str, SourceSpan)>,
@@ -382,11 +384,12 @@ fn local_connection(
             reader.add_finding(finding);
         }
 
-        // Where the locale is C, Java finds no file whose path is not ASCII; and the services'
-        // logging reads `%`.
-        let is_strange = |c: &char| !c.is_ascii() || *c == '%';
-        if let Some(strange) = path.to_string_lossy().chars().find(is_strange) {
-            let cause = format!("the services can't use a directory with `{strange}` in its path");
+        // In the C locale, Java can't open files with non-ASCII paths; and the services' logging
+        // treats `%` as a format character.
+        let is_unsupported = |c: &char| !c.is_ascii() || *c == '%';
+        if let Some(character) = path.to_string_lossy().chars().find(is_unsupported) {
+            let cause =
+                format!("the services can't use a directory with `{character}` in its path");
             let finding = Finding::error(ErrorCode::InvalidValue, *span, cause)
                 .with_help("use a path with only the letters A to Z, digits, `-`, `_` and `.`");
             reader.add_finding(finding);
@@ -398,7 +401,7 @@ fn local_connection(
     }
 }
 
-/// The host's own settings override the common ones.
+/// Builds a host's SSH connection settings. Per-host settings override the top-level `ssh:`.
 fn ssh_connection(
     reader: &mut InventoryReader<'_>,
     draft: &HostDraft<'_>,

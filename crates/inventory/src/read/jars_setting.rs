@@ -15,8 +15,8 @@ use crate::model::cluster::Service;
 use crate::model::process::{ExtraFile, FileSource};
 use crate::yaml::tree::{MapEntry, YamlNode};
 
-/// Adds the files of a folder to the service, with the folder `NAME` for each `NAME.lock` at its
-/// top. Reports lock files that are missing, malformed, or behind their `NAME.roots`.
+/// Adds the files of a folder to the service; each top-level `NAME.lock` becomes a directory
+/// `NAME`. Reports lock files that are missing, malformed, or out of date with their `NAME.roots`.
 pub(super) fn read_jars_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -30,8 +30,8 @@ pub(super) fn read_jars_setting(
     add_folder_to_service(&entry.key, folder, service);
 }
 
-/// Takes the lock files and roots files out of the top of a folder, and returns the jars of each
-/// `NAME.lock` by `NAME`. Faults are reported at `node`.
+/// Removes the top-level lock files and roots files from `files`, and returns the jars of each
+/// `NAME.lock` by `NAME`. Errors are reported at `node`.
 pub(super) fn extract_locks(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -66,7 +66,7 @@ pub(super) fn extract_locks(
     locks
 }
 
-/// Returns the folder with the jars of a lock file, as a file that hosts get.
+/// Returns the `ExtraFile` that installs a lock file's jars as a directory on the hosts.
 pub(super) fn locked_jars(lock: &JarLockFile) -> ExtraFile {
     let text = lock.canonical_text();
     ExtraFile::Opaque {
@@ -75,27 +75,40 @@ pub(super) fn locked_jars(lock: &JarLockFile) -> ExtraFile {
     }
 }
 
-fn read_lock(path: &Path) -> Result<JarLockFile, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
-    JarLockFile::parse(&text).map_err(|error| error.to_string())
+/// Why a lock file or a roots file of jars can't be used.
+#[derive(Debug, thiserror::Error)]
+enum JarFileError {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Malformed(#[from] sdtd_packages::JarLockError),
+    #[error("it has no lock file yet")]
+    NotLocked,
+    #[error("its lock file does not have {0}")]
+    RootNotLocked(String),
 }
 
-/// Fails unless the lock file beside a roots file has all its jars.
-fn check_roots(path: &Path) -> Result<(), String> {
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
-    let roots = JarRoots::parse(&text).map_err(|error| error.to_string())?;
+fn read_lock(path: &Path) -> Result<JarLockFile, JarFileError> {
+    let text = std::fs::read_to_string(path)?;
+    Ok(JarLockFile::parse(&text)?)
+}
+
+/// Fails unless the lock file next to a roots file contains every root.
+fn check_roots(path: &Path) -> Result<(), JarFileError> {
+    let text = std::fs::read_to_string(path)?;
+    let roots = JarRoots::parse(&text)?;
     let lock_file = path.with_extension("lock");
     if !lock_file.exists() {
-        return Err("it has no lock file yet".to_owned());
+        return Err(JarFileError::NotLocked);
     }
 
-    // A malformed lock file has a finding of its own.
+    // A malformed lock file is reported separately.
     let Ok(lock) = read_lock(&lock_file) else {
         return Ok(());
     };
     for wanted in roots.wanted {
         if lock.jars.iter().all(|jar| jar.coordinate != wanted) {
-            return Err(format!("its lock file does not have {wanted}"));
+            return Err(JarFileError::RootNotLocked(wanted.to_string()));
         }
     }
     Ok(())

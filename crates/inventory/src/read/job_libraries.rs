@@ -1,4 +1,4 @@
-//! Reads the `jars:` of a job, and checks that they have the plugins which its text names.
+//! Reads a job's `jars:`, and checks that they provide the plugins that the job's source uses.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,7 +20,7 @@ use super::reader::{InventoryReader, describe_value};
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::quote_list;
 use crate::model::process::{ExtraFile, FileSource, LibraryPackage};
-use crate::yaml::tree::{YamlNode, YamlValue};
+use crate::yaml::tree::YamlNode;
 
 /// A service of the inventory that runs jobs, with its folder in the catalog.
 #[derive(Clone, Copy)]
@@ -28,14 +28,6 @@ pub(super) struct JobEngine<'a> {
     pub(super) name: &'a ServiceName,
     pub(super) folder: &'a ServiceFolder,
     pub(super) spec: &'a JobEngineSpec,
-}
-
-/// Returns the items under `jars:`, which has a single item or a list.
-fn jar_items(node: &YamlNode) -> &[YamlNode] {
-    match &node.value {
-        YamlValue::Seq(items) => items,
-        _ => std::slice::from_ref(node),
-    }
 }
 
 /// Reads `jars:` as a package of the engine, with its name; `None` if it has no jars.
@@ -46,7 +38,7 @@ pub(super) fn read_jar_package(
 ) -> Option<(ServiceName, LibraryPackage)> {
     let mut checksums = String::new();
     let mut sources = BTreeMap::new();
-    for (index, item) in jar_items(node).iter().enumerate() {
+    for (index, item) in node.as_list().iter().enumerate() {
         for (name, file) in read_jar_item(reader, item, engine).unwrap_or_default() {
             if let ExtraFile::Opaque { from, sha256 } = file {
                 let path = format!("{index}/{name}");
@@ -85,7 +77,7 @@ fn read_jar_item(
     let mut files = if path.is_dir() {
         read_folder(reader, node, None)?.files
     } else {
-        // A lock file is checked against its roots file, and the other way around.
+        // Load both files of the pair, so that the lock file is checked against its roots file.
         let has_list = |ending| path.extension().is_some_and(|found| found == ending);
         let paths = if has_list("lock") || has_list("roots") {
             vec![path.with_extension("lock"), path.with_extension("roots")]
@@ -146,8 +138,8 @@ fn describe_locking(coordinates: &str) -> String {
     )
 }
 
-/// Reports the first plugin that a job's text names, and that neither its engine nor its libraries
-/// have. `file` and `jars` are the job's values for these keys.
+/// Reports the first plugin that a job's source uses but that neither the engine nor the job's
+/// libraries provide. `file` and `jars` are the job's values for these keys.
 pub(super) fn check_plugins(
     reader: &mut InventoryReader<'_>,
     (file, text): (&YamlNode, &str),
@@ -161,7 +153,7 @@ pub(super) fn check_plugins(
 
     let mut libraries = Vec::new();
     let mut available: Vec<&String> = plugins.installed.iter().collect();
-    for item in jars.map(jar_items).unwrap_or_default() {
+    for item in jars.map(YamlNode::as_list).unwrap_or_default() {
         // The user's own jars may have any plugin.
         let (name, library) = engine.spec.libraries.get_key_value(scalar_text(item)?)?;
         libraries.push(name.as_str());
@@ -174,7 +166,7 @@ pub(super) fn check_plugins(
         .filter_map(|found| found.get(1))
         .collect();
     missing.retain(|name| {
-        !is_comment(text, name.start()) && !available.iter().any(|one| *one == name.as_str())
+        !is_comment(text, name.start()) && !available.iter().any(|plugin| *plugin == name.as_str())
     });
     let first = missing.first()?;
 
@@ -186,7 +178,7 @@ pub(super) fn check_plugins(
     );
     let provides = |plugin: &str| {
         let mut known = engine.spec.libraries.iter();
-        known.find(|(_, library)| library.plugins.iter().any(|one| one == plugin))
+        known.find(|(_, library)| library.plugins.iter().any(|name| name == plugin))
     };
     let help = if provides(first.as_str()).is_some() {
         for (name, _) in missing

@@ -28,14 +28,14 @@ use crate::schema::keys::{self, JobKey};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 
 /// The default of `ready_within`, in seconds.
-const READY_WITHIN: u64 = 300;
-/// The reference that only jobs have.
+const DEFAULT_READY_WITHIN: u64 = 300;
+/// The reference to a job's own name, which is only available in jobs.
 const JOB_NAME: &str = "job.name";
 
-/// The jobs of an inventory, between their reading and their place in the cluster.
+/// The jobs of an inventory after parsing, before they are stored in the cluster.
 pub(crate) struct InventoryJobs<'a>(BTreeMap<JobName, JobDraft<'a>>);
 
-/// A job whose keys are read, with what its engine's service gets from it.
+/// A parsed job, with the variables and libraries that it adds to its engine's service.
 struct JobDraft<'a> {
     entry: &'a MapEntry,
     engine: JobEngine<'a>,
@@ -86,8 +86,8 @@ impl InventoryJobs<'_> {
     }
 }
 
-/// Prepares `jobs:` for the substitution of this machine's variables: escapes a job's own variables
-/// in its `args` and `config`, which its hosts replace, and replaces `${job.name}`.
+/// Prepares `jobs:` for variable substitution: expands `${job.name}`, and escapes a job's own
+/// variables in `args` and `config`, which are expanded on the hosts.
 pub(crate) fn prepare_variables(jobs: &mut YamlNode) {
     for job in entries_mut(jobs) {
         let names = variable_names(&job.node);
@@ -188,7 +188,7 @@ fn read_job<'a>(
             file,
             folder_files: BTreeMap::new(),
             logins: BTreeMap::new(),
-            ready_within: READY_WITHIN,
+            ready_within: DEFAULT_READY_WITHIN,
             definition,
         },
         variables: ProgramVariables::default(),
@@ -204,7 +204,7 @@ fn read_job<'a>(
         }
     }
 
-    // A file that is no text, such as a jar, names nothing.
+    // A binary file, such as a jar, has no source to search for plugins or references.
     let text = String::from_utf8(bytes).unwrap_or_default();
     let jars = entry.node.find_path(&["jars"]);
     check_plugins(reader, (file_node, &text), jars, &engine);
@@ -345,7 +345,7 @@ impl JobDraft<'_> {
         }
     }
 
-    /// Returns `None` if it gave up on the value, which it has reported.
+    /// Reads one key of the job. Returns `None` after reporting an invalid value.
     fn read_option(
         &mut self,
         reader: &mut InventoryReader<'_>,
@@ -408,7 +408,8 @@ impl JobDraft<'_> {
             JobKey::ReadyWithin => {
                 self.job.ready_within = reader.read_seconds(node, name, 30, 6 * 3600)?
             }
-            // The others depend on the first two. The folder is read once all secrets are known.
+            // `file` and `engine` are read first, since other keys depend on them. `from` and
+            // `exclude` are read once all secrets are known.
             JobKey::File | JobKey::Engine | JobKey::From | JobKey::Exclude => {}
         }
         Some(())
@@ -430,7 +431,8 @@ impl JobDraft<'_> {
         }
     }
 
-    /// In a process that jobs share, a program would look for its variables in vain.
+    /// Reports variables that no SQL, `args` or `config` uses. Jobs that share a process can't read
+    /// their variables from the environment.
     fn refuse_unused_variables(&self, reader: &mut InventoryReader<'_>, sql: &str) {
         let definition = &self.job.definition;
         let maps = ["env", "secrets"].map(|key| self.entry.node.find_path(&[key]));
@@ -480,7 +482,7 @@ impl JobDraft<'_> {
             None => Vec::new(),
         };
         let mut files = read_folder(reader, from, Some(&patterns))?.files;
-        // Wheels reach the hosts installed, and only when the requirements change.
+        // Wheels are shipped separately, already installed, and only when the requirements change.
         files.retain(|name, file| !name.ends_with(".whl") && !reader.is_secret_source(file));
         let path_of =
             |(name, file): (String, ExtraFile)| Some((name, file.local_path()?.to_owned()));

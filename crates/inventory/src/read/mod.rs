@@ -1,7 +1,7 @@
 //! Reads the parts of an inventory from the tree into the model, each part by itself.
 //!
-//! All go through the [`reader`], which collects the findings. A module is named after the key that
-//! it reads. What concerns several parts at once is checked afterwards, in `rules`.
+//! All modules use the [`reader`], which collects the findings. Each module is named after the key
+//! that it reads. Rules that span several parts are checked afterwards, in `rules`.
 
 mod app_route;
 pub(crate) mod apps;

@@ -24,9 +24,9 @@ use crate::schema::service_options::{accepts_heap, role_keys, takes_jvm_options}
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 
 /// The maximum size in bytes of a file whose text plans show. Larger files are sent like packages.
-const LONGEST_TEXT: usize = 64 << 10;
+const MAX_TEXT_BYTES: usize = 64 << 10;
 /// The maximum size in bytes of a file under `files:`.
-const LONGEST_FILE: u64 = 1 << 30;
+const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// Reads `jvm`, `env` and `files` of one service.
 #[derive(Clone, Copy)]
@@ -82,13 +82,8 @@ impl ProcessOptionReader<'_> {
 
     /// Reads `jvm:`, one option or a list.
     fn read_jvm_options(&self, reader: &mut InventoryReader<'_>, node: &YamlNode) -> Vec<String> {
-        let items = match &node.value {
-            YamlValue::Seq(items) => items.as_slice(),
-            _ => std::slice::from_ref(node),
-        };
-
         let mut options = Vec::new();
-        for item in items {
+        for item in node.as_list() {
             let Some(text) = reader.read_nonempty_text(item, "an option under `jvm`") else {
                 continue;
             };
@@ -124,11 +119,12 @@ impl ProcessOptionReader<'_> {
             let size: String = text.chars().skip_while(|c| !c.is_ascii_digit()).collect();
             let size = Some(size.to_uppercase()).filter(|size| size.ends_with(['M', 'G']));
             let size = size.unwrap_or_else(|| "512M".to_owned());
-            let help = match accepts_heap(self.descriptor) {
-                true => format!(
+            let help = if accepts_heap(self.descriptor) {
+                format!(
                     "write `heap: {size}` beside `jvm:`, so that sdtd can plan the hosts' memory"
-                ),
-                false => "remove it".to_owned(),
+                )
+            } else {
+                "remove it".to_owned()
             };
             return Some((format!("{name} can't set the heap: use `heap:`"), help));
         }
@@ -355,18 +351,18 @@ pub(super) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     let wrong = match data.len() {
         _ if data.is_dir() => "it is a folder",
         _ if !data.is_file() => "it is not a regular file",
-        0..=LONGEST_FILE => return std::fs::read(path),
+        0..=MAX_FILE_BYTES => return std::fs::read(path),
         _ => "it is larger than 1 GiB",
     };
     Err(std::io::Error::other(wrong))
 }
 
-/// Only short plain text without secrets is kept as text; other files by their source and SHA-256.
+/// Keeps short plain text without secrets inline, and any other file as its source and SHA-256.
 fn create_extra_file(name: &str, bytes: Vec<u8>, from: FileSource) -> ExtraFile {
     let sha256 = to_hex(&Sha256::digest(&bytes));
     let is_plain = |text: &String| {
         let control = text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t'));
-        text.len() <= LONGEST_TEXT && !control && secret::mask_all(text) == *text
+        text.len() <= MAX_TEXT_BYTES && !control && secret::mask_all(text) == *text
     };
     match String::from_utf8(bytes).ok().filter(is_plain) {
         Some(text) if !secret::is_secret_key(name) => ExtraFile::Text(text),

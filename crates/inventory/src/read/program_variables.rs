@@ -1,4 +1,4 @@
-//! Reads `env:` and `secrets:`, which apps and jobs have alike.
+//! Reads `env:` and `secrets:`, which apps and jobs have in common.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::diagnostics::nearest::quote_for_message;
 use crate::schema::keys::{SECRET_FILE, SECRET_LOGIN, TOP};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue, parse_yaml};
 
-/// The fewest characters of a secret. A shorter one could not be masked in output.
+/// The minimum length of a secret. A shorter secret could not be masked in output.
 const MIN_SECRET_LENGTH: usize = 8;
 
 /// The environment variables of a user's program.
@@ -57,7 +57,7 @@ impl ProgramVariables {
         }
     }
 
-    /// A secret without a value is generated later. One with an empty text is left out.
+    /// Reads an entry of `secrets:`. A null value is generated later; an empty string is skipped.
     fn read_secret(
         &mut self,
         reader: &mut InventoryReader<'_>,
@@ -96,7 +96,7 @@ impl ProgramVariables {
         Some(())
     }
 
-    /// Reads a text, and notes its `${service.name}` references.
+    /// Reads a string, and records its `${service.name}` references.
     pub(super) fn read_text(
         &mut self,
         reader: &mut InventoryReader<'_>,
@@ -110,7 +110,7 @@ impl ProgramVariables {
     }
 }
 
-/// Reads `{ login: NAME }`. Its password is known only once a deploy has generated it.
+/// Reads `{ login: NAME }`. The login's password is only known once a deploy has generated it.
 fn read_secret_login(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -133,7 +133,7 @@ fn read_secret_login(
     reader.refuse_value(node, cause, "add it there, with what it may read and write")
 }
 
-/// Reads `{ file: PATH }`, and notes the path, so that the file is not sent to hosts as code.
+/// Reads `{ file: PATH }`, and records the path so that the file is not uploaded as code.
 fn read_secret_file(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -163,7 +163,8 @@ pub(super) fn variable_names(program: &YamlNode) -> Vec<String> {
     variables.map(|variable| variable.key.clone()).collect()
 }
 
-/// Escapes these variables in all values below a node, so that those of this machine don't replace them.
+/// Escapes the variables `names` in all values under `node`, so that they are not expanded from the
+/// operator's environment.
 pub(super) fn escape_variables(node: &mut YamlNode, names: &[String]) {
     let scalar = match &mut node.value {
         YamlValue::Scalar(scalar) => scalar,
@@ -183,7 +184,7 @@ pub(super) fn escape_variables(node: &mut YamlNode, names: &[String]) {
         for start in [format!("${{{name}}}"), format!("${{{name}:-")] {
             let unescaped = scalar.text.split("$$");
             let parts = unescaped.map(|part| part.replace(&start, &format!("${start}")));
-            scalar.text = Vec::from_iter(parts).join("$$");
+            scalar.text = parts.collect::<Vec<_>>().join("$$");
         }
     }
 }
@@ -202,17 +203,18 @@ pub(super) fn scalar_text(node: &YamlNode) -> Option<&str> {
     }
 }
 
-/// Replaces the values of the secrets of apps and jobs in an inventory's text by stars, so that positions stay
-/// valid. Their keys can have any name, so nothing else would keep them out of the lines that
-/// findings show.
+/// Masks the secret values of apps and jobs in an inventory's text with asterisks of equal length,
+/// so that spans stay valid. These secrets can have any key, so no other masking would keep them
+/// out of the source snippets of findings.
 pub(crate) fn star_out_secrets(text: &str) -> String {
     let Ok((root, yaml_findings)) = parse_yaml(text) else {
         return star_out_possible_secrets(text);
     };
     // With YAML errors the tree can lack values, such as that of a duplicate key.
-    let mut starred = match yaml_findings.is_empty() {
-        true => text.to_owned(),
-        false => star_out_possible_secrets(text),
+    let mut starred = if yaml_findings.is_empty() {
+        text.to_owned()
+    } else {
+        star_out_possible_secrets(text)
     };
 
     let sections = ["apps", "jobs"].map(|key| root.find_path(&[key]));
@@ -229,8 +231,8 @@ pub(crate) fn star_out_secrets(text: &str) -> String {
     starred
 }
 
-/// Stars out all values from each line with the word `secrets` to the next top-level key. It is for
-/// invalid YAML, whose indentation and brackets don't tell where the secrets end.
+/// Masks all values from each line that contains `secrets` up to the next top-level key. This is
+/// the fallback for invalid YAML, where indentation and brackets don't show where the secrets end.
 fn star_out_possible_secrets(text: &str) -> String {
     let mut starred = String::with_capacity(text.len());
     let mut may_be_secret = false;

@@ -1,8 +1,8 @@
 //! Reads typed values out of the tree.
 //!
-//! A `read_…` function, here and in the other readers, never fails: it adds a finding for an
-//! invalid value and returns `None`, and its caller goes on with the next key. So one run shows all
-//! mistakes, and a `None` needs no second message. `what` names the value in messages.
+//! The `read_…` functions, here and in the other readers, never return an error: for an invalid
+//! value they add a finding and return `None`, and the caller continues with the next key. One run
+//! thus shows all mistakes, and a `None` is already reported. `what` names the value in messages.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,9 +23,9 @@ use crate::yaml::variables::InventoryVariables;
 pub struct ReadContext<'a> {
     /// The known services.
     pub catalog: &'a Catalog,
-    /// The environment: its variables may be used in the inventory; `HOME` is what `~` stands for.
+    /// The variables that the inventory may use. `~` expands to `HOME`.
     pub variables: &'a InventoryVariables,
-    /// The inventory's folder, at which relative paths begin.
+    /// The inventory's directory, against which relative paths are resolved.
     pub folder: &'a Path,
 }
 
@@ -69,7 +69,7 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    /// Whether a secret was read from this file. Hosts must not get such a file as code.
+    /// Whether a secret was read from `file`. Such a file must not be uploaded as code.
     pub(crate) fn is_secret_source(&self, file: &ExtraFile) -> bool {
         let path = file.local_path().and_then(|path| path.canonicalize().ok());
         path.is_some_and(|path| self.secret_sources.contains(&path))
@@ -266,14 +266,14 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// Reads a size such as `256M`, and returns it in MiB. Reports one that is invalid, or not from
-    /// 16 MiB to 1024 TiB.
+    /// Reads a size such as `256M`, and returns it in MiB. Reports a size that is invalid or
+    /// outside the range of 16 MiB to 1024 TiB.
     pub(crate) fn read_size_mb(&mut self, node: &YamlNode, key: &str) -> Option<u64> {
-        const LEAST: u64 = 16;
+        const MIN_SIZE_MB: u64 = 16;
         let what = quote_for_message(key);
         let text = self.read_text(node, &what)?;
         let (cause, help) = match parse_mebibytes(text).ok().filter(|_| has_unit(text)) {
-            Some(size) if (LEAST..=1 << 30).contains(&size) => return Some(size),
+            Some(size) if (MIN_SIZE_MB..=1 << 30).contains(&size) => return Some(size),
             Some(_) => ("cannot be", "it must be at least 16M, and at most 1024T"),
             None if !has_unit(text) => (
                 "has no unit:",
@@ -289,21 +289,21 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    /// Reads a duration such as `10m`, and returns it in seconds. Reports one that is invalid or
-    /// out of bounds.
+    /// Reads a duration such as `10m`, and returns it in seconds. Reports a duration that is
+    /// invalid or outside `min..=max`.
     pub(crate) fn read_seconds(
         &mut self,
         node: &YamlNode,
         key: &str,
-        least: u64,
-        most: u64,
+        min: u64,
+        max: u64,
     ) -> Option<u64> {
         let what = quote_for_message(key);
         let text = self.read_text(node, &what)?;
         let cause = match parse_seconds(text).ok().filter(|_| has_unit(text)) {
-            Some(time) if (least..=most).contains(&time) => return Some(time),
+            Some(time) if (min..=max).contains(&time) => return Some(time),
             Some(_) => format!(
-                "{what} must be at least {least}s and at most {most}s, not {}",
+                "{what} must be at least {min}s and at most {max}s, not {}",
                 describe_value(node)
             ),
             None => format!("{what} must be a time, not {}", describe_value(node)),
@@ -313,8 +313,8 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    /// Reads a path on the operator's machine. It begins at `HOME` with `~`, else at the
-    /// inventory's folder.
+    /// Reads a path on the operator's machine. A leading `~` expands to `HOME`; a relative path is
+    /// resolved against the inventory's directory.
     pub(crate) fn read_path(&mut self, node: &YamlNode, what: &str) -> Option<PathBuf> {
         let text = self.read_nonempty_text(node, what)?;
         let Some(rest) = text.strip_prefix('~') else {

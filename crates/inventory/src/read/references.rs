@@ -16,8 +16,8 @@ use crate::yaml::tree::{SourceSpan, YamlNode, YamlValue};
 pub(crate) struct ReferenceUse {
     pub(super) service: ServiceName,
     pub(super) reference: String,
-    /// The connector or job that has it, such as ``job `copy` ``, with its place; `None` if the
-    /// service itself does.
+    /// The connector or job that uses the reference, such as ``job `copy` ``, with its position;
+    /// `None` if the service itself uses it.
     pub(super) user: Option<(String, SourceSpan)>,
 }
 
@@ -43,8 +43,8 @@ pub(super) fn read_references(
     found
 }
 
-/// Returns whether a reference exists, and reports it otherwise. `place` ends the cause, for a
-/// reference that is not at `span` itself.
+/// Returns whether a reference exists, and reports it otherwise. `place` is appended to the
+/// message, to locate a reference that is not at `span` itself.
 pub(super) fn check_reference(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -68,9 +68,12 @@ pub(super) fn check_reference(
     false
 }
 
-/// Lists all references of the catalog, also for the entries that this inventory has.
+/// Lists the catalog's references, expanding each `for_each` reference for the inventory's entries.
 fn known_references(catalog: &Catalog, root: &YamlNode) -> BTreeSet<String> {
-    let mut known = BTreeSet::from_iter(catalog.reference_templates().into_keys());
+    let mut known = catalog
+        .reference_templates()
+        .into_keys()
+        .collect::<BTreeSet<_>>();
     for (service, folder) in catalog.iter() {
         for (name, reference) in &folder.descriptor.references {
             let map = reference
@@ -84,8 +87,8 @@ fn known_references(catalog: &Catalog, root: &YamlNode) -> BTreeSet<String> {
     known
 }
 
-/// Returns the dotted names in `${…}`, such as `db.url`. Plain variables are no references, nor are
-/// those with a default.
+/// Returns the dotted names in `${…}`, such as `db.url`. Plain variables and names with a `:-`
+/// default are not references.
 pub(super) fn references_in(text: &str) -> impl Iterator<Item = &str> {
     let names = text.split("${").skip(1);
     let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use sdtd_catalog::ServiceFolder;
 use sdtd_catalog::descriptor::SettingKind;
 use sdtd_model::id::ServiceName;
-use sdtd_packages::wheels::without_requirements;
+use sdtd_packages::without_requirements;
 
 use super::program_variables::scalar_text;
 use super::reader::InventoryReader;
@@ -51,7 +51,7 @@ fn lock_folder(
     let Some(from) = from else {
         return Some((String::new(), reader.context.folder.to_owned()));
     };
-    // Whoever reads the folder reports an invalid `from`.
+    // An invalid `from` is reported by the code that reads the folder.
     let written = format!("{}/", scalar_text(from)?.trim_end_matches('/'));
     Some((written, reader.read_path(from, "the folder")?))
 }

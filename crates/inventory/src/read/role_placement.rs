@@ -1,4 +1,4 @@
-//! Reads how many instances of a role there are, or on which hosts.
+//! Reads a role's placement: an instance count or a list of hosts.
 
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_model::error_code::ErrorCode;
@@ -10,7 +10,7 @@ use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::model::cluster::{HostMap, RolePlacement};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// What limits the number of a role's instances.
+/// The limits on the number of a role's instances.
 #[derive(Clone, Copy)]
 pub(super) struct PlacementLimits<'a> {
     pub(super) count: &'a CountRule,
@@ -18,7 +18,7 @@ pub(super) struct PlacementLimits<'a> {
     pub(super) per_host: u16,
 }
 
-/// Finds a host by its name. Reports an unknown one, with a suggestion.
+/// Finds a host by name. Reports an unknown host, with a suggestion.
 pub(super) fn find_host(
     reader: &mut InventoryReader<'_>,
     name: &str,
@@ -154,7 +154,7 @@ pub(super) fn read_role_placement(
 
     match placement_problem(&amount, count, hosts.len(), per_host) {
         None => Some(amount),
-        // Without hosts every count is too high, and the missing hosts are a finding already.
+        // Without hosts every count is too high, and the missing hosts are already reported.
         Some(_) if hosts.is_empty() => None,
         Some((cause, help)) => {
             reader.add_finding(

@@ -1,8 +1,8 @@
-//! The schedule of an app, as crontab(5) writes it.
+//! Parses an app's schedule in crontab(5) syntax.
 //!
-//! Names and words become numbers here, so that hosts need to understand only those.
+//! Month names, weekday names and nicknames are converted to numbers, so hosts only parse numbers.
 
-/// The words that stand for a whole schedule.
+/// The crontab nicknames and the schedules that they expand to.
 const NICKNAMES: [(&str, &str); 7] = [
     ("@yearly", "0 0 1 1 *"),
     ("@annually", "0 0 1 1 *"),
@@ -18,41 +18,41 @@ const MONTH_LENGTHS: [u32; 12] = [31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31
 
 struct Field {
     title: &'static str,
-    least: u32,
-    most: u32,
-    /// The names of the values, from `least` on.
+    min: u32,
+    max: u32,
+    /// The names of the values, from `min` on.
     names: &'static str,
 }
 
 const FIELDS: [Field; 5] = [
     Field {
         title: "minute",
-        least: 0,
-        most: 59,
+        min: 0,
+        max: 59,
         names: "",
     },
     Field {
         title: "hour",
-        least: 0,
-        most: 23,
+        min: 0,
+        max: 23,
         names: "",
     },
     Field {
         title: "day",
-        least: 1,
-        most: 31,
+        min: 1,
+        max: 31,
         names: "",
     },
     Field {
         title: "month",
-        least: 1,
-        most: 12,
+        min: 1,
+        max: 12,
         names: "jan feb mar apr may jun jul aug sep oct nov dec",
     },
     Field {
         title: "weekday",
-        least: 0,
-        most: 7,
+        min: 0,
+        max: 7,
         names: "sun mon tue wed thu fri sat sun",
     },
 ];
@@ -74,9 +74,11 @@ pub(super) fn parse_schedule(text: &str) -> Result<String, String> {
         let numbers = field
             .parse(part)
             .ok_or_else(|| format!("`{part}` is no {}", field.title))?;
-        written.push(match part.contains(char::is_alphabetic) {
-            true => Vec::from_iter(numbers.iter().map(u32::to_string)).join(","),
-            false => part.to_owned(),
+        written.push(if part.contains(char::is_alphabetic) {
+            let numbers: Vec<String> = numbers.iter().map(u32::to_string).collect();
+            numbers.join(",")
+        } else {
+            part.to_owned()
         });
         values.push(numbers);
     }
@@ -99,9 +101,9 @@ impl Field {
             let (range, step) = item.split_once('/').unwrap_or((item, "1"));
             let step: usize = step.parse().ok().filter(|step| *step > 0)?;
             let (first, last) = match range.split_once('-') {
-                None if range == "*" => (self.least, self.most),
+                None if range == "*" => (self.min, self.max),
                 None if range == item => (self.value(range, 0)?, self.value(range, 0)?),
-                None => (self.value(range, 0)?, self.most),
+                None => (self.value(range, 0)?, self.max),
                 Some((first, last)) => {
                     let first = self.value(first, 0)?;
                     (first, self.value(last, first)?)
@@ -112,14 +114,14 @@ impl Field {
         Some(values)
     }
 
-    /// Returns the value of a number or a name, unless it is below `from`. So Sunday is 7 in
+    /// Parses a number or a name whose value is at min `from`. The bound makes `sun` 7, not 0, in
     /// `sat-sun`.
     fn value(&self, word: &str, from: u32) -> Option<u32> {
-        let mut named = self.names.split_whitespace().zip(self.least..);
+        let mut named = self.names.split_whitespace().zip(self.min..);
         let by_name =
             named.find_map(|(name, value)| (name == word && value >= from).then_some(value));
         let value = by_name.or(word.parse().ok())?;
-        (self.least.max(from)..=self.most)
+        (self.min.max(from)..=self.max)
             .contains(&value)
             .then_some(value)
     }
@@ -130,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_and_names_become_numbers() {
+    fn nicknames_and_names_are_converted_to_numbers() {
         for (text, fields) in [
             ("@daily", "0 0 * * *"),
             ("30  2 * * MON-FRI", "30 2 * * 1,2,3,4,5"),
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_that_is_invalid_or_never_due_is_refused() {
+    fn invalid_or_impossible_schedule_is_rejected() {
         for (text, cause) in [
             ("0 0 31 2 *", "its month has no such day"),
             ("0 0 31 apr,jun *", "its month has no such day"),

@@ -19,7 +19,7 @@ use crate::yaml::tree::{self, YamlNode};
 use crate::yaml::variables::{ReferencePolicy, substitute_variables};
 
 /// The default of `certificate_life` in seconds: five years, since only deploys renew certificates.
-const CERTIFICATE_LIFE: u64 = 1825 * DAY;
+const DEFAULT_CERTIFICATE_LIFE: u64 = 1825 * DAY;
 
 /// Reads `security:`, `certificate_life:` and `users:`, and checks `secrets:`.
 pub(crate) fn read_security(
@@ -27,7 +27,7 @@ pub(crate) fn read_security(
     root: &YamlNode,
     services: &ServiceMap,
 ) -> ClusterSecurity {
-    // Only for its errors: the secrets are read before the inventory.
+    // Called only to report errors: the secrets themselves are loaded before the inventory.
     read_secrets_source(reader, root);
 
     let switch = read_switch(reader, root);
@@ -70,7 +70,7 @@ pub(crate) fn read_security(
     }
     ClusterSecurity {
         switch,
-        certificate_life: life.unwrap_or(CERTIFICATE_LIFE),
+        certificate_life: life.unwrap_or(DEFAULT_CERTIFICATE_LIFE),
         logins,
         ..ClusterSecurity::default()
     }
@@ -151,7 +151,7 @@ pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<Secr
         &mut findings,
     );
 
-    // A command must not run with a part missing.
+    // Never run a secrets command in which a variable could not be substituted.
     let keys = root
         .entry("secrets")
         .map(|entry| entry.node.entries())

@@ -29,7 +29,7 @@ use crate::model::cluster::{HostMap, HostOverride, RolePlacement, Service, Versi
 use crate::model::process::ProcessOptions;
 use crate::schema::keys::OverrideKey;
 use crate::schema::service_options::{
-    MOST_PER_HOST, PER_HOST, ServiceOption, ServiceOptionType, allows_several_per_host,
+    MAX_PER_HOST, PER_HOST, ServiceOption, ServiceOptionType, allows_several_per_host,
     data_folder_limit, is_written_by_users, override_keys, service_options,
 };
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
@@ -64,7 +64,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
     }
 }
 
-/// What the reading of one service's keys needs to know.
+/// The context needed to read one service's keys.
 pub(super) struct ServiceReadContext<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
@@ -132,7 +132,7 @@ impl ServiceReadContext<'_> {
             ServiceOptionType::Roles => {
                 service.process_by_role = self.process_option_reader().read_by_role(reader, node);
             }
-            // `read_service` reads these itself, since other keys depend on them.
+            // `read_service` reads these keys itself, since other keys depend on them.
             ServiceOptionType::Version
             | ServiceOptionType::Setting(_)
             | ServiceOptionType::PerHost
@@ -200,7 +200,7 @@ pub(super) fn read_service(
         }
     }
 
-    // After `files:`, to which they add theirs.
+    // These settings add to the service's files, so they must be read after `files:`.
     for entry in entries {
         let setting = folder.descriptor.settings.get(&entry.key);
         match setting.map(|setting| setting.kind) {
@@ -251,7 +251,7 @@ fn place_remaining_roles(
                 );
             }
             CountRule::Key { name, .. } if given(name) => {}
-            // Where the other role is, which is known once that is placed.
+            // These roles are co-located with another role, and are placed after it.
             CountRule::SameHostsAs(_) | CountRule::SameHostsAsService(_) => {}
             count => {
                 let limits = PlacementLimits {
@@ -340,7 +340,7 @@ fn read_settings(
         }
     }
 
-    // Only now are all settings known on which another one's effect may depend.
+    // A setting's `when` may depend on other settings, so check it only after all are read.
     for entry in entries.iter().filter(given) {
         check_first_number(reader, context, entry, service);
         let when = &specs[entry.key.as_str()].when;
@@ -411,8 +411,8 @@ fn check_setting_combinations(
     }
 }
 
-/// Reports the entry if it sets the first numeric ID of a role's instances, and is not from 0 to
-/// the role's last ID.
+/// If `entry` sets the first numeric ID of a role's instances, reports a value that is negative or
+/// above the role's last ID.
 fn check_first_number(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -439,8 +439,8 @@ fn check_first_number(
     }
 }
 
-/// Reads `per_host:`, how many instances of a role a host may have; reports an invalid or useless
-/// one and returns 1.
+/// Reads `per_host:`, the maximum number of a role's instances on one host. Reports a value that is
+/// invalid or has no effect, and returns 1 for it.
 fn read_per_host(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -452,7 +452,7 @@ fn read_per_host(
         return 1;
     }
     let node = &entry.node;
-    let number = reader.read_number(node, PER_HOST, 1, i64::from(MOST_PER_HOST));
+    let number = reader.read_number(node, PER_HOST, 1, i64::from(MAX_PER_HOST));
     let number = number.and_then(|n| u16::try_from(n).ok()).unwrap_or(1);
 
     let mut roles = context.descriptor().roles_with(settings);
@@ -465,8 +465,8 @@ fn read_per_host(
     number
 }
 
-/// Reads the count or hosts of the active role with this key into the service; reports errors, or
-/// that none is active. Roles that exclude each other may share a key.
+/// Reads the count or host list of the active role that uses this key. Mutually exclusive roles may
+/// share a key. Reports an error if none of them is active.
 fn read_count(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -557,7 +557,7 @@ fn read_version(
     reader.add_finding(Finding::error(ErrorCode::InvalidVersion, node.span, cause).with_help(help));
 }
 
-/// For an upstream key, suggests to write it under `config:`.
+/// Reports an unknown key of a service. For an upstream key, suggests moving it under `config:`.
 fn report_unknown_option(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,

@@ -151,20 +151,21 @@ fn check_dependency_versions(
     for (name, service) in services {
         let folder = catalog.service_folder(name);
         let version = folder.and_then(|folder| folder.descriptor.version_spec(&service.version));
-        for (need, least) in version.into_iter().flat_map(|version| &version.requires) {
+        for (need, min_version) in version.into_iter().flat_map(|version| &version.requires) {
             let Some(given) = services
                 .get(need)
-                .filter(|g| is_older_version(&g.version, least))
+                .filter(|g| is_older_version(&g.version, min_version))
             else {
                 continue;
             };
 
             let span = root.span_to_show(&["services", need.as_str(), "version"]);
             let cause = format!(
-                "`{name}` {} needs `{need}` {least} or later, not {}",
+                "`{name}` {} needs `{need}` {min_version} or later, not {}",
                 service.version, given.version
             );
-            let help = format!("write `{need}: {{ version: {least} }}`, or use an older `{name}`");
+            let help =
+                format!("write `{need}: {{ version: {min_version} }}`, or use an older `{name}`");
             reader.add_finding(
                 Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help),
             );
@@ -172,8 +173,8 @@ fn check_dependency_versions(
     }
 }
 
-/// Reports patches that the catalog does not list, if no source has them and the inventory names no
-/// package.
+/// Reports a patch version that the catalog does not list, unless a source can fetch it or the
+/// inventory supplies a package.
 fn check_untested_patches(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -203,8 +204,8 @@ fn check_untested_patches(
     }
 }
 
-/// Adds older versions of packages for services that need them. Reports those that the catalog
-/// lacks.
+/// Adds older versions of packages for services that need them. Reports an error where the catalog
+/// has no such version.
 fn add_stand_ins(reader: &mut InventoryReader<'_>, root: &YamlNode, services: &mut ServiceMap) {
     for (name, need, newest) in assign_stand_ins(services, reader.context.catalog) {
         let span = root.span_to_show(&["services", name.as_str()]);
@@ -217,7 +218,7 @@ fn add_stand_ins(reader: &mut InventoryReader<'_>, root: &YamlNode, services: &m
     }
 }
 
-/// Sorts services so that each follows those that it needs, else in the same order; a cycle is
+/// Sorts services topologically, dependencies first, and otherwise keeps their order. A cycle is
 /// broken, not reported.
 #[must_use]
 pub fn sort_by_dependency(mut services: ServiceMap) -> ServiceMap {
@@ -227,7 +228,7 @@ pub fn sort_by_dependency(mut services: ServiceMap) -> ServiceMap {
             let mut needs = service.needs.iter();
             !needs.any(|need| *need != service.name && services.contains_key(need))
         };
-        // Where services need each other in a circle, the first of them goes first.
+        // In a dependency cycle no service is ready, so take the first one.
         let at = services.values().position(ready).unwrap_or(0);
         if let Some((name, service)) = services.shift_remove_index(at) {
             sorted.insert(name, service);

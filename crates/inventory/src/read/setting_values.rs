@@ -12,14 +12,14 @@ use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked
-/// in all output.
-const SHORTEST_SECRET: usize = 12;
+/// The minimum length of a secret. A shorter secret may be an ordinary word, which would then be
+/// masked in all output.
+const MIN_SECRET_LENGTH: usize = 12;
 
-/// The most bytes of a `file` setting, which becomes a part of a configuration file.
-const LONGEST_FILE: usize = 1 << 20;
+/// The maximum size of a `file` setting, whose content is embedded in a configuration file.
+const MAX_FILE_BYTES: usize = 1 << 20;
 
-/// Reads a setting as JSON. Returns `None` for an invalid one, and for a folder, which
+/// Reads a setting as JSON. Returns `None` for an invalid value, and for a folder, which
 /// `read_folder_setting` reads.
 pub(super) fn read_setting(
     reader: &mut InventoryReader<'_>,
@@ -40,8 +40,8 @@ pub(super) fn read_setting(
         SettingKind::File => read_text_file(reader, node, &what).map(Json::from),
         SettingKind::Secret => {
             let text = reader.read_text(node, &what)?;
-            if text.chars().count() < SHORTEST_SECRET {
-                let cause = format!("{what} needs at least {SHORTEST_SECRET} characters");
+            if text.chars().count() < MIN_SECRET_LENGTH {
+                let cause = format!("{what} needs at least {MIN_SECRET_LENGTH} characters");
                 let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
                 reader.add_finding(
                     finding.with_help("write a longer one, or remove it: sdtd then generates one"),
@@ -54,7 +54,7 @@ pub(super) fn read_setting(
             let text = reader.read_text(node, &what)?;
             check_not_reserved(reader, setting, text, node.span)?;
             let allowed = || setting.one_of.iter().map(String::as_str);
-            if !setting.one_of.is_empty() && !setting.one_of.iter().any(|one| one == text) {
+            if !setting.one_of.is_empty() && !setting.one_of.iter().any(|choice| choice == text) {
                 let help = did_you_mean(text, allowed())
                     .unwrap_or_else(|| format!("write one of {}", quote_list(allowed())));
                 reader.add_finding(
@@ -72,8 +72,8 @@ pub(super) fn read_setting(
     }
 }
 
-/// Removes the secret fields from the entries of a `map` setting, and returns them as settings of
-/// their own. So they are kept, generated and masked like all secrets.
+/// Removes the secret fields from the entries of a `map` setting, and returns them as separate
+/// settings, so that they are stored, generated and masked like any other secret.
 pub(super) fn take_entry_secrets(
     name: &str,
     setting: &SettingSpec,
@@ -93,7 +93,7 @@ pub(super) fn take_entry_secrets(
 fn read_text_file(reader: &mut InventoryReader<'_>, node: &YamlNode, what: &str) -> Option<String> {
     let path = reader.read_path(node, what)?;
     let (problem, help) = match read_bytes(&path).map(String::from_utf8) {
-        Ok(Ok(text)) if text.len() <= LONGEST_FILE => return Some(text),
+        Ok(Ok(text)) if text.len() <= MAX_FILE_BYTES => return Some(text),
         Ok(Ok(_)) => (
             "is larger than 1 MiB".to_owned(),
             "load large data with a one-time job under `apps:`",
@@ -150,7 +150,7 @@ fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingS
     for entry in reader.map_entries(&map.node, &quote_for_message(&map.key)) {
         let what = format!("{} under `{}`", quote_for_message(&entry.key), map.key);
         check_not_reserved(reader, setting, &entry.key, entry.key_span);
-        // Such a name becomes a part of a secret's name.
+        // An entry's key becomes part of the names of its secrets.
         if setting.secret_fields().next().is_some() && !has_only(&entry.key, "_-") {
             let cause = format!("{what} is not a valid name");
             let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);

@@ -1,4 +1,4 @@
-//! Reads `ssh:`, at the top and of a host.
+//! Reads `ssh:`, both at the top level and per host.
 
 use std::path::PathBuf;
 
@@ -36,15 +36,17 @@ pub(super) fn read_ssh_settings(
             SshKey::Key => ssh.key = reader.read_path(node, "`key`"),
             SshKey::Config => ssh.config = reader.read_path(node, "`config`"),
             SshKey::Kex => ssh.kex = read_key_exchange(reader, node),
-            SshKey::Persist => ssh.persist = reader.read_seconds(node, "persist", SHORTEST, DAY),
+            SshKey::Persist => {
+                ssh.persist = reader.read_seconds(node, "persist", MIN_PERSIST, MAX_PERSIST)
+            }
         }
     }
     ssh
 }
 
 /// The bounds of `persist:`, in seconds.
-const SHORTEST: u64 = 2;
-const DAY: u64 = 24 * 60 * 60;
+const MIN_PERSIST: u64 = 2;
+const MAX_PERSIST: u64 = 24 * 60 * 60;
 
 fn read_key_exchange(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
     let text = reader.read_nonempty_text(node, "`kex`")?;

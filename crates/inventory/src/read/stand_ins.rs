@@ -1,4 +1,4 @@
-//! A second version of a package, for services that can't use the cluster's.
+//! Stand-ins: a second version of a package, for services that can't use the cluster's version.
 //!
 //! A cluster has one version of each service. If a service's version says `at_most: { thing: "2" }`
 //! and the cluster has a newer `thing`, the catalog's service `thing2` stands in: it is installed
@@ -15,11 +15,11 @@ use sdtd_model::id::ServiceName;
 use super::service::default_service;
 use crate::model::cluster::Service;
 
-/// Adds the stand-ins that the services need with their present versions, and removes those that
-/// an earlier call added for other versions.
+/// Adds the stand-ins that the services need at their current versions, and removes the stand-ins
+/// that an earlier call added for other versions.
 ///
-/// Returns the limits for which the catalog has no stand-in: the service, the package that it
-/// needs, and the newest version of that.
+/// Returns the version limits for which the catalog has no stand-in, as (service, required package,
+/// newest supported version of the package).
 pub fn assign_stand_ins(
     services: &mut IndexMap<ServiceName, Service>,
     catalog: &Catalog,
@@ -31,7 +31,7 @@ pub fn assign_stand_ins(
             former.insert(stand_in);
         }
     }
-    // One with settings was written by the user.
+    // Remove only stand-ins with default settings: any other was configured by the user.
     for (name, folder) in catalog.folders_of(&former) {
         if services.get(name) == Some(&default_service(name, folder)) {
             services.shift_remove(name);
@@ -56,7 +56,7 @@ pub fn assign_stand_ins(
                 .stand_ins
                 .insert(need.clone(), stand_in.clone());
             if !services.contains_key(&stand_in) {
-                // Services come after those that they need.
+                // Insert at the front, since dependencies must precede their dependents.
                 let added = default_service(&stand_in, stand_in_folder);
                 services.shift_insert(0, stand_in, added);
             }

@@ -1,4 +1,4 @@
-//! Reads `topics:`, and checks them against the service that keeps them.
+//! Reads `topics:`, and checks them against the service that stores them.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ use crate::model::cluster::ServiceMap;
 use crate::schema::keys::{self, PARTITIONS, REPLICAS, TopicKey};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The file of a service's folder that lists the settings a topic may have, one a line.
+/// The file in a service's folder that lists the valid topic configuration keys, one per line.
 pub const TOPIC_KEYS_FILE: &str = "topic-config.txt";
-/// The default number of a topic's replicas, if there are enough servers.
-const COPIES: u16 = 3;
+/// The default replication factor of a topic, if there are enough servers.
+const DEFAULT_REPLICATION_FACTOR: u16 = 3;
 /// The topic setting for the number of replicas that must be in sync to accept a write.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
@@ -56,8 +56,8 @@ pub(crate) fn read_topics(
         if !check_topic_name(reader, entry) {
             continue;
         }
-        let alike = entry.key.replace('.', "_");
-        if let Some(other) = seen.get(&alike) {
+        let metric_name = entry.key.replace('.', "_");
+        if let Some(other) = seen.get(&metric_name) {
             let cause = format!(
                 "topics `{}` and `{}` differ only in `.` and `_`, so their metrics would be mixed up",
                 other.key, entry.key
@@ -67,10 +67,10 @@ pub(crate) fn read_topics(
                 .with_help("name one of them differently");
             reader.add_finding(finding);
         }
-        seen.insert(alike, entry);
+        seen.insert(metric_name, entry);
 
         let mut topic = read_topic(reader, entry, topic_service.as_ref(), root);
-        // A service's own topic keeps what the entry does not name.
+        // If a service declares this topic too, its values apply wherever the entry sets none.
         if let Some(mut own) = topics.remove(&entry.key) {
             own.config.extend(topic.config);
             topic.config = own.config;
@@ -105,13 +105,15 @@ fn own_topics_of_services(
 fn default_replication(topic_service: Option<&TopicService<'_>>) -> i16 {
     let servers = topic_service.and_then(|topic_service| topic_service.servers.as_ref());
     servers
-        .map_or(COPIES, |(_, n)| COPIES.min(*n))
+        .map_or(DEFAULT_REPLICATION_FACTOR, |(_, n)| {
+            DEFAULT_REPLICATION_FACTOR.min(*n)
+        })
         .max(1)
         .cast_signed()
 }
 
-/// Warns if a connector or a chart names a topic that `topics:` does not have. A misspelt one would
-/// just stay empty.
+/// Warns if a connector or a chart names a topic that is not under `topics:`. A misspelt topic
+/// would silently stay empty.
 pub(super) fn warn_of_unlisted_topic(
     reader: &mut InventoryReader<'_>,
     name: &str,
@@ -138,7 +140,7 @@ fn find_topic_service<'a>(
         folder.descriptor.topics.is_some().then_some((name, folder))
     })?;
 
-    // Roles are in starting order: those that serve clients come last.
+    // Roles are in start order, so the last role is the one that serves clients.
     let service = services.get(name)?;
     let (role, spec) = folder.descriptor.roles_with(&service.settings).last()?;
     let servers = service
@@ -160,18 +162,18 @@ fn report_missing_topic_service(
     root: &YamlNode,
     all: &MapEntry,
 ) {
-    let able = catalog
+    let topic_services = catalog
         .iter()
         .filter(|(_, folder)| folder.descriptor.topics.is_some());
-    let able: Vec<_> = able.map(|(name, _)| name).collect();
+    let topic_services: Vec<_> = topic_services.map(|(name, _)| name).collect();
 
-    // A service that is written, but could not be read, has a finding of its own.
+    // A service that is listed but could not be read is already reported.
     let written = |name: &ServiceName| root.find_path(&["services", name.as_str()]).is_some();
-    if able.iter().any(|name| written(name)) {
+    if topic_services.iter().any(|name| written(name)) {
         return;
     }
 
-    let help = able.first().map_or_else(
+    let help = topic_services.first().map_or_else(
         || "remove `topics`".to_owned(),
         |name| format!("add `{name}: {{}}` under `services`, or remove `topics`"),
     );
@@ -212,7 +214,7 @@ fn check_topic_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool 
     false
 }
 
-/// An invalid number is replaced by its default.
+/// Reads one topic. An invalid partition count or replication factor is replaced by its default.
 fn read_topic(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,

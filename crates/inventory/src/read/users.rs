@@ -14,8 +14,8 @@ use crate::model::cluster::ServiceMap;
 use crate::schema::keys;
 use crate::yaml::tree::{SourceSpan, YamlNode, YamlValue};
 
-/// Returns the logins of all users, each with its user's permissions. A user without `logins` has
-/// one with its own name.
+/// Returns the logins of all users, each with its user's permissions. A user without `logins` gets
+/// a single login with the user's name.
 pub(super) fn read_logins(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -65,7 +65,7 @@ pub(super) fn read_logins(
     logins
 }
 
-/// Adds the login that each service declares, to the permissions of a user with its name.
+/// Adds the login that each service declares, merged with any user login of the same name.
 pub(super) fn add_service_logins(
     catalog: &Catalog,
     services: &ServiceMap,
@@ -77,7 +77,7 @@ pub(super) fn add_service_logins(
         };
         let own_topics = folder.descriptor.own_topics.keys();
         let login = logins.entry(name).or_default();
-        // Programs try to create their own topics at each start, and a refusal would be reported.
+        // Services try to create their own topics at each start, and would report a denial.
         for topics in [&mut login.read, &mut login.write, &mut login.manage] {
             topics.extend(own_topics.clone().cloned());
         }
@@ -90,8 +90,8 @@ pub(super) fn add_service_logins(
     }
 }
 
-/// Reads a user's list of names that may end with `*`; one with `*` elsewhere is reported, but
-/// kept.
+/// Reads a user's list of name patterns, which may end with `*`. A pattern with `*` elsewhere is
+/// reported, but kept.
 fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -> BTreeSet<String> {
     let mut patterns = BTreeSet::new();
     for (pattern, span) in read_text_list(reader, user, key).unwrap_or_default() {
@@ -110,8 +110,8 @@ fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -
     patterns
 }
 
-/// Reads a user's list of texts with their positions; `None` if the key is missing, or is no list,
-/// which it reports.
+/// Reads a user's list of strings with their positions. Returns `None` if the key is missing, or
+/// after reporting a value that is not a list.
 fn read_text_list<'n>(
     reader: &mut InventoryReader<'_>,
     user: &'n YamlNode,

@@ -100,15 +100,15 @@ fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut V
 
 /// A port that an instance opens on its host.
 struct OpenPort<'a> {
-    /// The role that opens it.
+    /// The role that opens the port.
     at: &'a PlacedRole<'a>,
-    /// The service whose `ports:` sets it.
+    /// The service whose `ports:` sets the port number.
     of: &'a Service,
     name: &'a str,
     port: u16,
-    /// The beginning of the requests' paths, for an endpoint that can share the port.
+    /// The URL path prefix, for an endpoint that can share its port with others.
     path: Option<&'a str>,
-    /// The host names to which such an endpoint is limited.
+    /// The host names to which an endpoint on a shared port is limited.
     hosts: &'a [String],
     title: String,
     span: SourceSpan,
@@ -121,8 +121,8 @@ impl OpenPort<'_> {
         self.of.ports.contains_key(self.name) || self.of.is_app()
     }
 
-    /// Whether both need the same port, unless they are endpoints that share it by different paths
-    /// or host names.
+    /// Whether both need the same port number. Endpoints may share a port if their paths or host
+    /// names differ.
     fn conflicts_with(&self, other: &Self) -> bool {
         let paths = self.path.zip(other.path);
         let share_a_name =
@@ -167,7 +167,7 @@ fn opened_ports<'a>(
                 at,
                 of: at.service,
                 name,
-                // Further instances on a host take the ports that follow.
+                // Additional instances on a host use consecutive ports.
                 port: first.saturating_add(copy),
                 path: None,
                 hosts: &[],
@@ -216,7 +216,7 @@ fn check_ports(
             continue;
         };
 
-        // The further port of an app follows from its first, so one change ends both clashes.
+        // An app's second port is derived from its first, so report each pair of apps only once.
         if current.at.service.is_app() {
             let pair = (&current.of.name, &other.of.name);
             if clashing_apps.contains(&pair) {
@@ -231,7 +231,7 @@ fn check_ports(
             current.port, other.title, current.title
         );
 
-        // Point at the one that the user set, if only one is.
+        // If the user set only one of the two ports, point at that port.
         let (here, there) = if current.is_set_by_user() || !other.is_set_by_user() {
             (&current, other)
         } else {
@@ -294,9 +294,9 @@ fn check_data_folders(placed: &[PlacedRole<'_>], root: &YamlNode, findings: &mut
             };
 
             let spec = at.role.data.as_ref();
-            let most = at.role.max_per_host(at.service.per_host);
+            let max_per_host = at.role.max_per_host(at.service.per_host);
             let of = |copy| spec.map(|data| data.instance_folders(folders, &name_suffix_for(copy)));
-            for folder in (1..=most).filter_map(of).flatten() {
+            for folder in (1..=max_per_host).filter_map(of).flatten() {
                 let clash = seen.iter().find(|(other_host, other, ..)| {
                     other_host == host && is_nested(&folder, other)
                 });

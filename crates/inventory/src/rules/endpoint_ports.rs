@@ -1,4 +1,4 @@
-//! A port of a load balancer has no effect in a cluster that has none.
+//! Warns about load balancer ports that are set in a cluster without a load balancer.
 
 use sdtd_catalog::Catalog;
 use sdtd_model::error_code::ErrorCode;
@@ -33,12 +33,12 @@ pub(super) fn unused_endpoint_ports(
         let name = endpoint.name;
         let span = root.span_to_show(&["services", service, "ports", name]);
         let cause = format!("`{name}` is a port of a load balancer, and `{service}` has none");
-        let able = catalog
+        let balancers = catalog
             .service_names()
             .filter(|name| is_load_balancer(name));
-        let help = match quote_list(able.map(|name| name.as_str())).as_str() {
+        let help = match quote_list(balancers.map(|name| name.as_str())).as_str() {
             "" => "remove it".to_owned(),
-            able => format!("remove it, or add {able} to the services"),
+            balancers => format!("remove it, or add {balancers} to the services"),
         };
         findings.push(Finding::warning(ErrorCode::KeyWithoutEffect, span, cause).with_help(help));
     }

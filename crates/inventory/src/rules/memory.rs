@@ -10,7 +10,7 @@ use crate::diagnostics::finding::Finding;
 use crate::model::cluster::{Cluster, Host, RolePlacement, Service};
 use crate::yaml::tree::{SourceSpan, YamlNode};
 
-/// The memory that an instance takes on a host, in MiB.
+/// The memory that an instance uses on a host, in MiB.
 struct MemoryShare<'a> {
     service: &'a Service,
     /// The inventory key for `heap`: `heap` or `cache`.
@@ -78,12 +78,12 @@ fn memory_shares<'a>(
     for role in roles_with_memory(cluster, catalog) {
         let (certain_hosts, _) = possible_hosts(role.placement, &cluster.hosts);
         if certain_hosts.contains(&&host.name) {
-            let there = match role.placement {
+            let instance_count = match role.placement {
                 RolePlacement::Hosts(_) => usize::from(role.max_per_host),
                 RolePlacement::Count(n) => usize::from(*n) / cluster.hosts.len().max(1),
             };
             let share = || memory_share(&role, &host.name, root, catalog);
-            shares.extend(std::iter::repeat_with(share).take(there.max(1)));
+            shares.extend(std::iter::repeat_with(share).take(instance_count.max(1)));
         }
     }
     shares
@@ -153,9 +153,9 @@ fn heap_too_large(
         "a {key} of {}M and {}M for the rest of `{name}` do not fit into the {memory}M of host `{}`",
         share.heap, share.overhead, host.name
     );
-    let most = memory.saturating_sub(share.overhead);
-    let help = if most >= 16 {
-        format!("write at most {most}M; half of that leaves room for other services")
+    let max_heap = memory.saturating_sub(share.overhead);
+    let help = if max_heap >= 16 {
+        format!("write at most {max_heap}M; half of that leaves room for other services")
     } else {
         "use a host with more memory".to_owned()
     };
@@ -164,8 +164,8 @@ fn heap_too_large(
         .with_help(help)
 }
 
-/// Creates the error for heaps that together exceed a host's memory, at the largest one that is
-/// set, else at `memory:`.
+/// Creates the error for heaps that together exceed a host's memory. It points at the largest
+/// explicitly set heap, or else at `memory:`.
 fn heaps_too_large(
     shares: &[MemoryShare<'_>],
     host: &Host,

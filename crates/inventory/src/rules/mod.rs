@@ -1,7 +1,7 @@
 //! Rules between the parts of an inventory, such as ports that clash or heaps that don't fit.
 //!
-//! They run on the finished model, and use the tree only to find positions. [`cluster`] calls them
-//! all. No host has been asked yet, so they know only what the inventory says.
+//! The rules run on the finished model, and use the YAML tree only for positions. [`cluster`] calls
+//! them all. No host has been contacted yet, so they know only what the inventory says.
 
 pub(crate) mod cluster;
 mod endpoint_ports;

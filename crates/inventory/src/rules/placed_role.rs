@@ -65,8 +65,8 @@ pub(super) fn placed_roles<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Ve
     all
 }
 
-/// Lists (name, spec, count or hosts) of a service's active roles; one that runs beside another has
-/// that one's hosts. Roles without a placement are left out.
+/// Lists (name, spec, placement) of a service's active roles. A co-located role gets the placement
+/// of the role that it follows. Roles without a placement are skipped.
 pub(super) fn roles_with_placement<'a>(
     service: &'a Service,
     catalog: &'a Catalog,

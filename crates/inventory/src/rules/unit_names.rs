@@ -1,5 +1,5 @@
-//! Two roles must not come to the same unit name on a host. That can happen, since units are named
-//! `<service>-<role>`, and both may hold dashes.
+//! Checks that no two roles get the same systemd unit name on a host. Units are named
+//! `<service>-<role>`, and both parts may contain dashes.
 
 use std::collections::BTreeMap;
 

@@ -21,7 +21,7 @@ use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 struct ConfigScope<'a> {
     keys_of: KeyScope,
     node: &'a YamlNode,
-    /// Its own values, and those that it inherits.
+    /// The scope's own values, merged with the inherited ones.
     config: BTreeMap<String, String>,
 }
 
@@ -46,7 +46,7 @@ pub(super) fn check_key_rules(
         let Some(folder) = catalog.service_folder(&service.name) else {
             continue;
         };
-        // Where a count is missing, another finding says why.
+        // A missing count is already reported.
         if !has_all_counts(service, folder) {
             continue;
         }
@@ -114,11 +114,11 @@ fn config_scopes<'a>(service: &Service, root: &'a YamlNode) -> Vec<ConfigScope<'
         });
     }
 
-    for (host, differs) in &service.hosts {
+    for (host, overrides) in &service.hosts {
         let path = ["services", name, "hosts", host.as_str(), "config"];
         if let Some(node) = root.find_path(&path) {
             let mut config = service.config.clone();
-            config.extend(differs.config.clone());
+            config.extend(overrides.config.clone());
             scopes.push(ConfigScope {
                 keys_of: KeyScope::Service,
                 node,
@@ -239,7 +239,7 @@ fn check_key(
         return Ok(None);
     };
 
-    // Messages never show what a variable holds.
+    // Messages never show a variable's value, which may be a secret.
     if let Some(written) = &scalar.written {
         values["value"] = json!(written);
     }
@@ -288,7 +288,7 @@ fn find_rule_violation(
                 source_line: None,
             });
         }
-        // Another key that is no number where one belongs is not this rule's subject.
+        // A limit that is not numeric comes from another invalid key; this rule ignores it.
         let number = f64::try_from(limit.clone()).ok();
         if number.and_then(|number| value.partial_cmp(&number)) == Some(wrong) {
             return Ok(Some(limit));

@@ -10,7 +10,7 @@ use sdtd_catalog::{Catalog, ServiceDescriptor};
 
 use super::keys::{self, FILE, HOST, InventoryKey, InventoryKeyType, TOP, TOPIC};
 use super::service_options::{
-    DataFolderLimit, MOST_PER_HOST, ServiceOption, ServiceOptionType, override_keys, role_keys,
+    DataFolderLimit, MAX_PER_HOST, ServiceOption, ServiceOptionType, override_keys, role_keys,
     service_options,
 };
 
@@ -241,7 +241,11 @@ fn service_option_schema(
                 return or_variable(json!({ "enum": values }));
             }
 
-            let lines = Vec::from_iter(lines).join("|").replace('.', r"\.");
+            let lines = lines
+                .into_iter()
+                .collect::<Vec<_>>()
+                .join("|")
+                .replace('.', r"\.");
             let patch = json!({ "type": "string", "pattern": format!(r"^({lines})\.[0-9]+$") });
             or_variable(json!({ "anyOf": [{ "enum": values }, patch] }))
         }
@@ -250,7 +254,7 @@ fn service_option_schema(
             json!({ "anyOf": [{ "const": "all" }, definition_reference("hosts"), definition_reference("variable")] })
         }
         ServiceOptionType::Count => count_schema(descriptor, option.name),
-        ServiceOptionType::PerHost => number_schema(1, i64::from(MOST_PER_HOST)),
+        ServiceOptionType::PerHost => number_schema(1, i64::from(MAX_PER_HOST)),
         ServiceOptionType::Heap => definition_reference("size"),
         ServiceOptionType::Config => config_schema(descriptor),
         ServiceOptionType::Ports => {
@@ -382,27 +386,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_schema_names_every_word_and_service() {
+    fn schema_describes_every_key_and_service() {
         let catalog = Catalog::load(&[]).expect("a good catalog");
         let schema = inventory_schema(&catalog);
-        for word in TOP {
+        for key in TOP {
             assert!(
-                schema["properties"][word.name]["description"].is_string(),
+                schema["properties"][key.name]["description"].is_string(),
                 "{}",
-                word.name
+                key.name
             );
         }
         let services = &schema["properties"]["services"]["properties"];
         for (name, folder) in catalog.iter() {
-            for word in service_options(&folder.descriptor) {
-                let found = &services[name.as_str()]["properties"][word.name];
-                assert!(found["description"].is_string(), "{name} {}", word.name);
+            for key in service_options(&folder.descriptor) {
+                let found = &services[name.as_str()]["properties"][key.name];
+                assert!(found["description"].is_string(), "{name} {}", key.name);
             }
         }
     }
 
     #[test]
-    fn every_reference_in_the_schema_leads_somewhere() {
+    fn every_schema_ref_resolves() {
         let schema = inventory_schema(&Catalog::load(&[]).expect("a good catalog"));
         let text = schema.to_string();
         for part in text.split("#/$defs/").skip(1) {

@@ -1,12 +1,12 @@
 //! The keys of an inventory: one table for the reader, the JSON Schema and the reference.
 //!
-//! A table whose keys a reader goes through is declared with `key_table!`, which also gives it an
-//! enum. The reader matches on that, so the compiler finds a key that nothing reads.
+//! A table that a reader iterates over is declared with `key_table!`, which also generates an enum.
+//! The reader matches on the enum, so the compiler finds a key that nothing reads.
 
 /// The type of value that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InventoryKeyType {
-    /// A name as of a host or service.
+    /// An identifier, such as a host or service name.
     Name,
     /// Any text.
     Text,
@@ -22,7 +22,7 @@ pub(crate) enum InventoryKeyType {
     Number(i64, i64),
     /// A size with its unit.
     Size,
-    /// A time with its unit.
+    /// A duration with its unit.
     Time,
     /// One of these values.
     OneOf(&'static [&'static str]),
@@ -30,7 +30,7 @@ pub(crate) enum InventoryKeyType {
     Config,
     /// A folder, or several.
     Folders,
-    /// Options of a program, each by itself.
+    /// Command-line options, one per list item.
     Options,
     /// Environment variables and their values.
     Variables,
@@ -360,7 +360,7 @@ pub(crate) const ENV: InventoryKey = inventory_key(
     InventoryKeyType::Variables,
     "Environment variables of its processes.",
 );
-/// Files besides the service's own.
+/// Additional files to copy to a service's hosts.
 pub(crate) const FILES: InventoryKey = inventory_key(
     "files",
     InventoryKeyType::Files,
@@ -409,9 +409,9 @@ key_table! {
     Files => FILES,
 }
 
-/// The fewest and the most partitions of a topic.
+/// The minimum and maximum partition count of a topic.
 pub(crate) const PARTITIONS: (i64, i64) = (1, 100_000);
-/// The fewest and the most replicas of a partition.
+/// The minimum and maximum replication factor of a topic.
 pub(crate) const REPLICAS: (i64, i64) = (1, i16::MAX as i64);
 
 key_table! {

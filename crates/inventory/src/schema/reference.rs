@@ -2,6 +2,7 @@
 
 use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
 use sdtd_catalog::{Catalog, ServiceDescriptor};
+use sdtd_model::text_for_people::escape_cell;
 
 use super::keys::{
     APP, CHART, CONNECTOR, FIREWALL, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE,
@@ -151,10 +152,6 @@ fn table_row(name: &str, takes: String, help: &str) -> String {
     )
 }
 
-fn escape_cell(text: &str) -> String {
-    text.replace('|', "\\|").replace('\n', " ")
-}
-
 fn describe_key_type(takes: InventoryKeyType) -> String {
     match takes {
         InventoryKeyType::Name => "a name".to_owned(),
@@ -243,15 +240,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reference_has_a_row_for_every_word() {
+    fn reference_has_a_row_for_every_key() {
         let catalog = Catalog::load(&[]).expect("a good catalog");
         let text = inventory_reference(&catalog);
-        let words = [TOP, SSH, HOST, TOPIC, JOB, OVERRIDE].concat();
-        for word in words {
+        let keys = [TOP, SSH, HOST, TOPIC, JOB, OVERRIDE].concat();
+        for key in keys {
             assert!(
-                text.contains(&format!("| `{}` |", word.name)),
+                text.contains(&format!("| `{}` |", key.name)),
                 "{}",
-                word.name
+                key.name
             );
         }
         assert_eq!(text, inventory_reference(&catalog));

@@ -33,7 +33,7 @@ pub(crate) enum ServiceOptionType<'a> {
     Data(DataFolderLimit),
     /// Overrides by host.
     Hosts,
-    /// JVM options, environment variables or files for its processes.
+    /// JVM options, environment variables or files for the service's processes.
     Process(InventoryKeyType),
     /// Process options by role.
     Roles,
@@ -50,7 +50,7 @@ pub(crate) enum DataFolderLimit {
 
 /// The inventory key for the number of a role's instances on each host, and its maximum.
 pub(crate) const PER_HOST: &str = "per_host";
-pub(crate) const MOST_PER_HOST: u16 = 16;
+pub(crate) const MAX_PER_HOST: u16 = 16;
 
 /// The keys under a service in an inventory that mean the same for all services.
 pub const COMMON_SERVICE_KEYS: &[&str] = &[
@@ -154,7 +154,7 @@ pub(crate) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
     options
 }
 
-/// Whether a name is that of a setting, and not of one whose value sdtd derives.
+/// Whether `name` is a setting that users may write, as opposed to one that sdtd derives.
 pub(crate) fn is_written_by_users(descriptor: &ServiceDescriptor, name: &str) -> bool {
     let mut logins = descriptor.login.iter();
     let setting = descriptor.settings.get(name);
@@ -220,7 +220,7 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
         );
     }
 
-    // Roles that exclude each other may share a key: its help is that of the first.
+    // Mutually exclusive roles may share a key; keep the help of the first role.
     let mut seen = BTreeSet::new();
     options.retain(|option| seen.insert(option.name));
     options
@@ -315,12 +315,12 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
     };
 
     let odd = if *odd { ", an odd number" } else { "" };
-    let least = if *min > 1 {
+    let at_least = if *min > 1 {
         format!(", at least {min}")
     } else {
         String::new()
     };
-    let most = max.map_or_else(String::new, |max| format!(", at most {max}"));
+    let at_most = max.map_or_else(String::new, |max| format!(", at most {max}"));
     let default = default.map_or_else(
         || " Required.".to_owned(),
         |default| format!(" {default} if not given, or as many as the hosts allow."),
@@ -336,7 +336,7 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
         _ => String::new(),
     };
     format!(
-        "The number of members of role {role}{odd}{least}{most}; or a list of hosts.{default}{with}"
+        "The number of members of role {role}{odd}{at_least}{at_most}; or a list of hosts.{default}{with}"
     )
 }
 

@@ -1,4 +1,4 @@
-//! A first inventory, written from a few answers: commented, and good enough to deploy.
+//! Generates a commented, deployable inventory from the answers to `sdtd init`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,11 +16,11 @@ use sdtd_model::id::{ClusterName, HostName, ServiceName};
 pub struct InventoryDraft {
     /// The cluster's name.
     pub cluster: ClusterName,
-    /// Its hosts.
+    /// The cluster's hosts.
     pub hosts: DraftHosts,
     /// The address from which the operator's machine reaches the hosts, if that is known.
     pub operator_address: Option<IpAddr>,
-    /// Its services in starting order, with the number of instances by inventory key.
+    /// The cluster's services in start order, with their instance counts by inventory key.
     pub services: IndexMap<ServiceName, IndexMap<String, u16>>,
     /// The variants that were chosen; all other services have their default settings.
     pub variants: BTreeMap<ServiceName, ServiceVariant>,
@@ -31,7 +31,7 @@ pub struct InventoryDraft {
 pub enum DraftHosts {
     /// Reached over SSH.
     Ssh {
-        /// The login name, if not what the user's ssh says.
+        /// The SSH login name; `None` uses the user's SSH configuration.
         user: Option<String>,
         /// Names and addresses.
         hosts: Vec<(HostName, String)>,
@@ -132,8 +132,7 @@ impl InventoryDraft {
     }
 }
 
-/// Formats the line of a service. The version is written, since a newer sdtd may have another
-/// default.
+/// Formats a service's line. The version is pinned, since a newer sdtd may have another default.
 fn service_line(
     name: &ServiceName,
     folder: Option<&ServiceFolder>,

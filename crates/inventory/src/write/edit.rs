@@ -22,32 +22,32 @@ pub enum EditError {
     /// The key has a list or a map, not a single value.
     #[error("`{path}` (line {line}) is {kind}, not a single value: change it by hand")]
     NotScalar {
-        /// The place.
+        /// The dotted path of the key.
         path: String,
-        /// Its line.
+        /// The line of the value.
         line: usize,
-        /// What is there.
+        /// The type of the value, such as `a list`.
         kind: &'static str,
     },
     /// The value comes from an alias or a merged map.
     #[error("`{path}` comes from an alias or a merged map (line {line}): change it by hand")]
     Elsewhere {
-        /// The place.
+        /// The dotted path of the key.
         path: String,
-        /// The line where it is written.
+        /// The line on which the aliased or merged value is defined.
         line: usize,
     },
     /// The value comes from a variable.
     #[error("`{path}` (line {line}) comes from a variable, {value}: change the variable")]
     Variable {
-        /// The place.
+        /// The dotted path of the key.
         path: String,
-        /// Its line.
+        /// The line of the value.
         line: usize,
-        /// What is written there.
+        /// The value as written, quoted for messages.
         value: String,
     },
-    /// The changed text would not say what was asked for.
+    /// The edited text would not parse to exactly the requested change.
     #[error("`{0}` can't be changed without affecting other entries: change it by hand")]
     Unsafe(String),
 }
@@ -56,13 +56,13 @@ pub enum EditError {
 /// key is added.
 ///
 /// # Errors
-/// [`EditError::Missing`] if a key before the last is missing; another [`EditError`] if the place
-/// does not hold a single value that is written there.
+/// [`EditError::Missing`] if a key before the last is missing; another [`EditError`] if the value
+/// is not a scalar written literally at that path.
 pub fn set_scalar(text: &str, path: &[&str], new: &str) -> Result<String, EditError> {
     set_value(text, path, &write_scalar(new), Json::from(new))
 }
 
-/// Like [`set_scalar`], but never quotes the value. It is for words such as `on`.
+/// Like [`set_scalar`], but never quotes the value. Use it for keywords such as `on`.
 ///
 /// # Errors
 /// As [`set_scalar`].
@@ -74,8 +74,8 @@ pub fn set_keyword(text: &str, path: &[&str], word: &str) -> Result<String, Edit
 /// only be extended. A single value becomes a list, and a missing last key is added.
 ///
 /// # Errors
-/// When there is no such place, what is there is written elsewhere, or the list that is there does
-/// not begin `new`.
+/// If a parent key is missing, the value comes from an alias or a variable, or the existing list is
+/// not a prefix of `new`.
 pub fn set_list(text: &str, path: &[&str], new: &[&str]) -> Result<String, EditError> {
     let items: Vec<String> = new.iter().map(|item| write_scalar(item)).collect();
     let flow = format!("[{}]", items.join(", "));
@@ -100,8 +100,8 @@ pub fn list_names(text: &str, path: &[&str]) -> Option<Vec<String>> {
     }
 }
 
-/// `new` is the value as it is to be written, and `meant` what it must be read as afterwards.
-fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String, EditError> {
+/// Sets the value at `path` to the YAML source `new`, and verifies that it parses as `expected`.
+fn set_value(text: &str, path: &[&str], new: &str, expected: Json) -> Result<String, EditError> {
     let name = || path.join(".");
     let (root, _) = tree::parse_yaml(text).map_err(|finding| EditError::NotYaml(finding.cause))?;
     let Some((last, above)) = path.split_last() else {
@@ -112,7 +112,7 @@ fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String
         .ok_or_else(|| EditError::Missing(above.join(".")))?;
 
     let changed = match parent.entry(last) {
-        Some(entry) => match (&entry.node.value, &meant) {
+        Some(entry) => match (&entry.node.value, &expected) {
             (YamlValue::Seq(items), Json::Array(all)) if !entry.node.borrowed => {
                 if items.is_empty() {
                     splice(text, &entry.node, &name(), new)?
@@ -128,10 +128,10 @@ fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String
         }
     };
 
-    // Splicing knows little of YAML's layouts, so the result is checked.
+    // Splicing does not understand every YAML layout, so parse and verify the result.
     let (after, _) = tree::parse_yaml(&changed).map_err(|_| EditError::Unsafe(name()))?;
     let mut wanted = to_json(&root);
-    set_json(&mut wanted, path, meant);
+    set_json(&mut wanted, path, expected);
     if to_json(&after) == wanted {
         Ok(changed)
     } else {
@@ -255,7 +255,7 @@ fn splice(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<String, 
     let before = text.get(..node.span.start).ok_or_else(fail)?;
     let after = text.get(node.span.end..).ok_or_else(fail)?;
 
-    // A key without a value has the span of the key, so the value goes behind its colon.
+    // A key without a value has the key's span, so insert the value after the colon.
     let written = &text[node.span.start..node.span.end];
     if node.value == YamlValue::Null && !matches!(written, "~" | "null" | "Null" | "NULL") {
         let colon = node.span.end + after.find(':').ok_or_else(fail)? + 1;
@@ -301,7 +301,7 @@ mod tests {
     const PATH: [&str; 3] = ["services", "db", "nodes"];
 
     #[test]
-    fn one_value_changes_and_all_else_stays() {
+    fn set_scalar_changes_only_the_value() {
         for (before, after) in [
             (
                 "services:\n  db: # ours\n    nodes: 3   # three\n",
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_becomes_a_list_and_a_list_gets_longer() {
+    fn set_list_replaces_a_count_or_extends_a_list() {
         for (before, after) in [
             (
                 "services: { db: { nodes: 2 } } # two",
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_elsewhere_is_not_touched() {
+    fn set_scalar_rejects_lists_aliases_and_variables() {
         for (text, message) in [
             (
                 "services: { db: { nodes: [a, b] } }",

@@ -21,7 +21,7 @@ pub fn replace_host(
     let mut text = text.to_owned();
     let swap = HostSwap { host, by };
 
-    // One place after another, each found again in the text as it is by then.
+    // Apply one replacement at a time, and reparse in between, since each shifts the spans.
     for _ in 0..=text.len() {
         let (root, _) =
             tree::parse_yaml(&text).map_err(|finding| EditError::NotYaml(finding.cause))?;
@@ -45,7 +45,7 @@ pub fn replace_host(
     Err(EditError::Unsafe(host.to_owned()))
 }
 
-/// The host to take out of the inventory, and the one that takes its place in lists.
+/// The host to remove from the inventory, and the host that replaces it in lists.
 #[derive(Clone, Copy)]
 struct HostSwap<'a> {
     host: &'a str,
@@ -54,7 +54,7 @@ struct HostSwap<'a> {
 
 /// A change of the inventory's text.
 struct TextReplacement {
-    /// The key that it concerns, for errors.
+    /// The dotted path of the affected key, for errors.
     path: String,
     /// The bytes to replace.
     range: Range<usize>,
@@ -168,9 +168,10 @@ fn remove_entry(
 
     let end = entry.node.span.end.max(entry.key_span.end);
     let whole_entry = entry.key_span.start..end;
-    let range = match text[map.span.start..].starts_with('{') {
-        true => range_with_comma(text, whole_entry).ok_or_else(unsafe_here)?,
-        false => whole_lines(text, whole_entry),
+    let range = if text[map.span.start..].starts_with('{') {
+        range_with_comma(text, whole_entry).ok_or_else(unsafe_here)?
+    } else {
+        whole_lines(text, whole_entry)
     };
     Ok(TextReplacement {
         path: path.to_owned(),
@@ -187,7 +188,7 @@ fn range_with_comma(text: &str, range: Range<usize>) -> Option<Range<usize>> {
     let gap = blanks(after);
     if after[gap..].starts_with(',') {
         let rest = &after[gap + 1..];
-        // What is on the next line keeps its place.
+        // Stop at the line end, so that the next line keeps its indentation.
         let line = rest.find('\n').unwrap_or(rest.len());
         let more = blanks(&rest[..line]);
         return Some(range.start..range.end + gap + 1 + more);
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_leaves_and_another_takes_its_place_in_lists() {
+    fn host_is_removed_and_replaced_in_lists() {
         for (before, wanted) in [
             (
                 "hosts: { a: 1, b: 2, d: 4 }\nservices: { x: { servers: [a, b] } }\n",
@@ -256,20 +257,20 @@ mod tests {
             ),
         ] {
             let got = after(before);
-            // A line that is empty by then stays; nothing else does.
+            // Ignore the whitespace-only line that a removal may leave behind.
             let tidy = |text: &str| text.replace("  \n", "");
             assert_eq!(got.as_deref().map(tidy), Ok(wanted.to_owned()), "{before}");
         }
     }
 
     #[test]
-    fn one_that_is_not_there_changes_nothing() {
+    fn replacing_an_unknown_host_changes_nothing() {
         let text = "hosts: { a: 1, d: 4 }\nservices: { x: 3 }\n";
         assert_eq!(after(text).as_deref(), Ok(text));
     }
 
     #[test]
-    fn what_is_written_elsewhere_is_changed_by_hand() {
+    fn host_in_aliased_list_is_rejected() {
         let text = "x: &l [a, b]\nhosts: { a: 1, d: 4 }\nservices: { x: { servers: *l } }\n";
         assert!(after(text).expect_err("an alias").contains("by hand"));
     }

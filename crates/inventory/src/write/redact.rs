@@ -1,7 +1,7 @@
 //! Finds the secrets in an inventory, to mask them.
 //!
-//! A value is a secret if its key or its variable has a name such as `password`, or if it looks
-//! like one. Below `config`, `env`, `jvm` and `args`, the value of every variable counts as one.
+//! A value is a secret if its key or variable has a name such as `password`, or if it looks like a
+//! secret. Under `config`, `env`, `jvm` and `args`, every variable's value counts as a secret.
 
 use sdtd_model::secret::{DOTS, is_secret_key, mask_all, secret_parts};
 
@@ -48,7 +48,7 @@ pub fn redact_inventory(text: &str, variables: &InventoryVariables) -> RedactedI
     RedactedInventory { secrets, text }
 }
 
-/// The secrets found so far.
+/// The state of a search for secrets in an inventory.
 struct SecretSearch<'a> {
     variables: &'a InventoryVariables,
     secrets: Vec<String>,
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_found_and_the_rest_stays() {
+    fn only_secrets_are_redacted() {
         let text = "\
 cluster: c
 ssh: { user: '${WHO}' }
@@ -212,7 +212,7 @@ services:
     }
 
     #[test]
-    fn short_and_long_ones_are_hidden_where_they_stand() {
+    fn aliased_and_multiline_secrets_are_redacted_in_place() {
         let text = "x: { pin: &p abc }\nservices:\n  a:\n    password: |\n      first line\n      second\n    token: *p\n    n: 3\n";
         let found = redact_inventory(text, &InventoryVariables::new());
         let hidden = ["abc", "first", "second"];
@@ -222,7 +222,7 @@ services:
     }
 
     #[test]
-    fn what_is_no_yaml_is_hidden_as_text() {
+    fn invalid_yaml_is_redacted_as_plain_text() {
         let found = redact_inventory("a: [\nmy.password: hunter2", &InventoryVariables::new());
         assert!(!found.text.contains("hunter2"), "{}", found.text);
     }

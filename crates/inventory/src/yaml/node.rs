@@ -5,11 +5,11 @@ use crate::diagnostics::source_span::SourceSpan;
 /// A value of a YAML document, with the place where it is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct YamlNode {
-    /// Its value.
+    /// The node's value.
     pub value: YamlValue,
-    /// Its position; if it came through an alias, the position of the anchor.
+    /// The node's position; for an alias, the position of the anchored value.
     pub span: SourceSpan,
-    /// Whether it came through an alias or a merge key, and so is written at another place.
+    /// Whether the node came from an alias or a merge key, and is thus written elsewhere.
     pub borrowed: bool,
 }
 
@@ -18,11 +18,11 @@ pub struct YamlNode {
 pub enum YamlValue {
     /// Nothing: an empty value, `~` or `null`.
     Null,
-    /// A text, number or word.
+    /// A string, number or boolean, kept as text.
     Scalar(YamlScalar),
     /// A list.
     Seq(Vec<YamlNode>),
-    /// A map, in the order written; keys differ from each other.
+    /// A map with unique keys, in the order written.
     Map(Vec<MapEntry>),
 }
 
@@ -31,9 +31,9 @@ pub enum YamlValue {
 pub struct YamlScalar {
     /// The text, with variables replaced.
     pub text: String,
-    /// Whether it was quoted or a block.
+    /// Whether the scalar was quoted or a block scalar.
     pub quoted: bool,
-    /// The text before variables were replaced, where it had any. Messages show this one.
+    /// The text before variable substitution, if it had variables. Messages show this form.
     pub written: Option<String>,
 }
 
@@ -42,9 +42,9 @@ pub struct YamlScalar {
 pub struct MapEntry {
     /// The key.
     pub key: String,
-    /// Where the key is.
+    /// The key's position.
     pub key_span: SourceSpan,
-    /// What it holds.
+    /// The entry's value.
     pub node: YamlNode,
 }
 
@@ -56,6 +56,15 @@ impl YamlNode {
             entries
         } else {
             &[]
+        }
+    }
+
+    /// Returns the items of a list; any other node counts as a list of itself.
+    #[must_use]
+    pub fn as_list(&self) -> &[Self] {
+        match &self.value {
+            YamlValue::Seq(items) => items,
+            _ => std::slice::from_ref(self),
         }
     }
 

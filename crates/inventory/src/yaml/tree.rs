@@ -1,7 +1,7 @@
 //! A YAML document as a tree whose every node knows where it was written.
 //!
-//! Scalars keep the text that the user wrote (`3.10` stays `3.10`, `no` stays `no`): what a text
-//! means is decided where it is read. What is read here is bounded in size, depth and aliases.
+//! Scalars keep the text that the user wrote (`3.10` stays `3.10`, `no` stays `no`): the readers
+//! decide their type. Input size, nesting depth and alias expansion are all limited.
 
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError};
 
@@ -13,9 +13,9 @@ pub use crate::diagnostics::source_span::SourceSpan;
 use super::tree_builder::TreeBuilder;
 use crate::diagnostics::finding::Finding;
 
-/// The longest inventory that is read, in bytes.
+/// The maximum size of an inventory, in bytes.
 pub const MAX_BYTES: usize = 1 << 20;
-/// The deepest nesting that is read.
+/// The maximum nesting depth of an inventory.
 const MAX_DEPTH: usize = 64;
 
 /// Parses a YAML document into a tree with positions. Also returns findings such as duplicate keys.

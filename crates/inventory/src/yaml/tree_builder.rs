@@ -16,12 +16,12 @@ use crate::diagnostics::source_span::SourceSpan;
 /// How many nodes a tree may have once its aliases are expanded.
 const MAX_NODES: usize = 100_000;
 /// The number of bytes of text that count as one more node.
-const BYTES_A_NODE: usize = 32;
+const BYTES_PER_NODE: usize = 32;
 
 /// A list or map whose end has not been read yet.
 struct OpenNode {
     node: YamlNode,
-    /// The parser's number for its anchor; 0 if it has none.
+    /// The parser's ID of the node's anchor; 0 if it has none.
     anchor: usize,
     /// The key whose value comes next, for maps.
     key: Option<(String, SourceSpan)>,
@@ -29,7 +29,7 @@ struct OpenNode {
     merged: Vec<YamlNode>,
     /// The keys so far, with their positions.
     keys: HashMap<String, SourceSpan>,
-    /// The number of nodes that it counts as, with all below it.
+    /// The size of this subtree, counted against `MAX_NODES`.
     size: usize,
 }
 
@@ -67,7 +67,7 @@ impl TreeBuilder {
                 YamlValue::Scalar(scalar) => scalar.text,
                 _ => "~".to_owned(),
             };
-            let size = key.len() / BYTES_A_NODE;
+            let size = key.len() / BYTES_PER_NODE;
             frame.key = Some((key, span));
             frame.size += size;
             self.size += size;
@@ -75,7 +75,7 @@ impl TreeBuilder {
         }
 
         let size = match &value {
-            YamlValue::Scalar(scalar) => 1 + scalar.text.len() / BYTES_A_NODE,
+            YamlValue::Scalar(scalar) => 1 + scalar.text.len() / BYTES_PER_NODE,
             _ => 1,
         };
         let node = YamlNode {
@@ -128,7 +128,7 @@ impl TreeBuilder {
         };
         frame.node.span.end = frame.node.span.end.max(span.end);
 
-        // A map's own keys win over merged ones, wherever the `<<` stands.
+        // A map's own keys override merged keys, regardless of the position of `<<`.
         let merged = std::mem::take(&mut frame.merged);
         if let YamlValue::Map(entries) = &mut frame.node.value {
             for entry in merged.into_iter().flat_map(into_entries) {
@@ -164,7 +164,7 @@ impl TreeBuilder {
             .into());
         };
 
-        // Checked before the copy is made.
+        // Check the size limit before cloning the anchored value.
         if self.size.saturating_add(*size) > MAX_NODES {
             return Err(too_large_error(span));
         }
@@ -196,7 +196,7 @@ impl TreeBuilder {
 
     /// Adds a finished node to its parent, or as the root.
     fn add_node(&mut self, node: YamlNode, anchor: usize, size: usize) -> BuildResult {
-        // The items of a list or map were counted as they came, unless it is an alias's copy.
+        // A collection's items are already counted, unless the collection is a copy from an alias.
         let is_collection = matches!(node.value, YamlValue::Seq(_) | YamlValue::Map(_));
         self.size += if is_collection && !node.borrowed {
             1
@@ -231,7 +231,7 @@ impl TreeBuilder {
     }
 
     fn add_entry(&mut self, mut entry: MapEntry) {
-        // A value that is not written at all has no place of its own.
+        // An omitted value has an empty span, so use the key's span.
         if entry.node.value == YamlValue::Null && entry.node.span.start == entry.node.span.end {
             entry.node.span = entry.key_span;
         }

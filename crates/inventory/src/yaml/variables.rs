@@ -16,28 +16,28 @@ pub type InventoryVariables = BTreeMap<String, String>;
 /// replaced on the hosts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReferencePolicy {
-    /// It is an invalid variable.
+    /// A dotted name is reported as an invalid variable.
     Refuse,
-    /// It stays, to be replaced on the hosts.
+    /// A dotted name is left as it is, to be expanded on the hosts.
     Keep,
 }
 
 /// A `${NAME}` in an inventory.
 pub struct VariableUse {
-    /// The variable.
+    /// The variable's name.
     pub name: String,
-    /// Whether it is written `${NAME:-default}`.
+    /// Whether the variable is written as `${NAME:-default}`.
     pub has_default: bool,
-    /// Whether it stands under `env:`, or it or a key above it has the name of a secret.
+    /// Whether the variable is used under `env:`, or its name or a parent key suggests a secret.
     pub may_be_secret: bool,
 }
 
-/// Lists the variables in an inventory's values; none if it is no YAML.
+/// Lists the variables in an inventory's values; empty for invalid YAML.
 #[must_use]
 pub fn list_variable_uses(text: &str) -> Vec<VariableUse> {
     let mut uses = Vec::new();
     if let Ok((root, _)) = parse_yaml(text) {
-        // The name of a section says nothing: `secrets:` has only paths and commands.
+        // Ignore the names of top-level sections: `secrets:` holds only paths and commands.
         for section in root.entries() {
             collect_uses(&section.node, false, &mut uses);
         }
@@ -100,7 +100,7 @@ pub(crate) fn substitute_variables(
     }
 }
 
-/// Replaces the variables in a text. An invalid or unknown one is reported and left out.
+/// Expands the variables in a text. An invalid or unknown variable is reported and dropped.
 fn expand_variables(
     text: &str,
     span: SourceSpan,
@@ -140,7 +140,7 @@ fn unclosed_variable(span: SourceSpan) -> Finding {
         .with_help("write `${NAME}` or `${NAME:-default}`; for a plain `${` write `$${`")
 }
 
-/// Returns the value of `NAME` or `NAME:-default`; an empty text for one that it reports.
+/// Returns the value of `NAME` or `NAME:-default`; an empty string after reporting an error.
 fn variable_value<'a>(
     inner: &'a str,
     span: SourceSpan,

@@ -1,8 +1,8 @@
-//! The client for administration: which broker a request goes to, and when it is sent again.
+//! The admin client: routes each request to a broker, and retries it.
 //!
 //! 1. The client begins with bootstrap addresses, and learns all others from the metadata.
-//! 2. A request that any broker can answer goes to one after the other, until one answers.
-//! 3. A broker that does not answer is looked up again before the next request to it.
+//! 2. A request that any broker can serve is sent to one broker after another, until one responds.
+//! 3. After a transport error, a broker's address is looked up again before the next request to it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,19 +19,19 @@ use sdtd_security::ClientIdentity;
 use super::metadata::ClusterMetadata;
 use crate::wire::{BrokerEndpoint, BrokerError, ConnectionPool, KafkaRequest, Result, topic_name};
 
-/// The default time limit of one request.
-const REQUEST: Duration = Duration::from_secs(10);
-const FIRST_POLL_PAUSE: Duration = Duration::from_millis(20);
-const LONGEST_POLL_PAUSE: Duration = Duration::from_millis(250);
+/// The default timeout of a request.
+pub(crate) const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What the last metadata said about where to send requests.
+/// The broker addresses and the controller ID from the last Metadata response.
 #[derive(Default)]
 struct ClientState {
     brokers: BTreeMap<i32, BrokerEndpoint>,
     controller: Option<i32>,
 }
 
-/// A client that asks a Kafka cluster about its state, and changes it.
+/// An admin client, which describes and alters a Kafka cluster.
 pub struct KafkaClient {
     pool: ConnectionPool,
     bootstrap: Vec<BrokerEndpoint>,
@@ -42,7 +42,7 @@ pub struct KafkaClient {
 impl KafkaClient {
     /// Creates a client with these bootstrap brokers. It connects when the first request is sent.
     pub fn new(dialer: Arc<dyn Dialer>, bootstrap: Vec<BrokerEndpoint>) -> Self {
-        let timeout = REQUEST * dialer.patience();
+        let timeout = DEFAULT_REQUEST_TIMEOUT * dialer.patience();
         Self {
             pool: ConnectionPool::new(dialer, timeout),
             bootstrap,
@@ -51,8 +51,7 @@ impl KafkaClient {
         }
     }
 
-    /// Sets the time limit of a single request, which by default is 10 s times the dialer's
-    /// patience.
+    /// Sets the request timeout. The default is 10 s times [`Dialer::patience`].
     #[must_use]
     pub fn with_timeout(mut self, limit: Duration) -> Self {
         self.pool.set_timeout(limit);
@@ -84,7 +83,7 @@ impl KafkaClient {
             .collect()
     }
 
-    /// Returns the time limit of a single request.
+    /// Returns the request timeout.
     pub fn timeout(&self) -> Duration {
         self.pool.timeout()
     }
@@ -126,12 +125,12 @@ impl KafkaClient {
         Ok(self.send_to_broker(broker, &request).await?.into())
     }
 
-    /// Sends a request that any broker can answer, trying one broker after the other until one
-    /// does.
+    /// Sends a request that any broker can serve, trying one broker after another until one
+    /// responds.
     ///
     /// # Errors
-    /// [`BrokerError::NoBroker`] if none answers; [`BrokerError::Unsupported`] from the first that
-    /// does.
+    /// [`BrokerError::NoBroker`] if no broker responds; [`BrokerError::Unsupported`] if the first
+    /// broker that responds does not support the request.
     pub(crate) async fn send_to_any<R: KafkaRequest>(&self, request: &R) -> Result<R::Response> {
         self.send_to_any_capped(request, i16::MAX).await
     }
@@ -155,7 +154,7 @@ impl KafkaClient {
     /// Sends a request to a broker by its ID.
     ///
     /// # Errors
-    /// [`BrokerError::UnknownBroker`] if it is not registered, or a transport error.
+    /// [`BrokerError::UnknownBroker`] if the broker is not registered, or a transport error.
     pub(crate) async fn send_to_broker<R: KafkaRequest>(
         &self,
         broker: i32,
@@ -182,13 +181,14 @@ impl KafkaClient {
 
         let sent = self.send_to_endpoint(&endpoint, request, cap).await;
         if matches!(&sent, Err(e) if e.is_transport_error()) {
-            // It may come back at another address.
+            // Drop the cached address: the broker may come back at another one.
             self.lock_state().brokers.remove(&broker);
         }
         sent
     }
 
-    /// Sends a request to an address, which need not be in the metadata, as a controller's is not.
+    /// Sends a request to an address that need not be in the metadata, such as a KRaft
+    /// controller's.
     pub(crate) async fn send_to_endpoint<R: KafkaRequest>(
         &self,
         endpoint: &BrokerEndpoint,
@@ -198,40 +198,40 @@ impl KafkaClient {
         self.pool.send(endpoint, request, cap).await
     }
 
-    /// Calls `look` until it returns `Some`, also after errors that are retriable.
+    /// Calls `poll` until it returns `Some`, and retries after retriable errors.
     ///
     /// # Errors
-    /// An error that is not retriable, at once. After `limit`, the last error, or else
+    /// A non-retriable error, immediately. After `limit`, the last error, or else
     /// [`BrokerError::NotYet`] with the text of `describe_timeout`.
     pub(crate) async fn poll_until_found<T, F>(
         &self,
         limit: Duration,
         describe_timeout: impl Fn() -> String,
-        mut look: impl FnMut() -> F,
+        mut poll: impl FnMut() -> F,
     ) -> Result<T>
     where
         F: Future<Output = Result<Option<T>>>,
     {
         let start = Instant::now();
-        let mut pause = FIRST_POLL_PAUSE;
+        let mut pause = MIN_POLL_INTERVAL;
         loop {
-            let seen = look().await;
-            let is_late = start.elapsed() >= limit;
-            match seen {
+            let result = poll().await;
+            let is_timed_out = start.elapsed() >= limit;
+            match result {
                 Ok(Some(found)) => return Ok(found),
-                Ok(None) if is_late => {
+                Ok(None) if is_timed_out => {
                     return Err(BrokerError::NotYet {
                         what: describe_timeout(),
                         after: limit,
                     });
                 }
                 Ok(None) => {}
-                Err(error) if is_late || !error.is_retriable() => return Err(error),
+                Err(error) if is_timed_out || !error.is_retriable() => return Err(error),
                 Err(error) => debug!(?pause, %error, "asking the cluster again"),
             }
 
             sleep(pause).await;
-            pause = LONGEST_POLL_PAUSE.min(pause * 3 / 2);
+            pause = MAX_POLL_INTERVAL.min(pause * 3 / 2);
         }
     }
 
@@ -267,7 +267,7 @@ impl KafkaClient {
         self.lock_state().brokers.get(&broker).cloned()
     }
 
-    /// Returns the controller that the last metadata named; `None` if it is unknown.
+    /// Returns the controller ID from the last Metadata response; `None` if it is unknown.
     pub(crate) fn cached_controller(&self) -> Option<i32> {
         self.lock_state().controller
     }

@@ -1,4 +1,4 @@
-//! Settings of topics and brokers: read with their source, changed one by one.
+//! Describes and incrementally alters the configs of topics and brokers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,6 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest,
 };
-use serde::{Deserialize, Serialize};
 
 use super::client::KafkaClient;
 use super::metadata::ClusterMetadata;
@@ -23,13 +22,12 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 /// The setting that says how many replicas must be in sync for writes with acks=all.
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
-/// Topics with so few replicas need `min.insync.replicas=1`, since one of their brokers may be
-/// down.
-pub(crate) const FEW: usize = 2;
+/// A topic with at most this replication factor needs `min.insync.replicas=1` to accept writes
+/// while one of its brokers is down.
+pub(crate) const LOW_REPLICATION_FACTOR: usize = 2;
 
 /// A resource that has settings: a topic, a broker, or all brokers together.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
     /// A topic.
     Topic(String),
@@ -69,16 +67,15 @@ impl fmt::Display for ConfigResource {
 }
 
 /// Where the value of a setting comes from, such as the topic, the broker's file, or the default.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigSource {
     /// Set on this topic.
     Topic,
-    /// Set on this broker while it runs, and stored by the cluster.
+    /// A dynamic per-broker config, stored by the cluster.
     Broker,
-    /// Set for all brokers while they run, and stored by the cluster.
+    /// A dynamic cluster-wide default, stored by the cluster.
     AllBrokers,
-    /// From the broker's own file.
+    /// A static config from the broker's properties file.
     File,
     /// Kafka's default.
     Default,
@@ -119,18 +116,14 @@ impl fmt::Display for ConfigSource {
 }
 
 /// A setting as a broker reports it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigEntry {
-    /// Its key.
+    /// The setting's key.
     pub name: String,
-    /// Its value as the broker spells it; `None` if it is sensitive.
+    /// The value as the broker formats it; `None` if the setting is sensitive.
     pub value: Option<String>,
     /// Where the value comes from.
     pub source: ConfigSource,
-    /// Whether it can only be changed by a restart.
-    pub read_only: bool,
-    /// Whether the broker does not reveal the value.
-    pub sensitive: bool,
 }
 
 /// The settings of several topics and brokers.
@@ -139,9 +132,9 @@ pub type ConfigsByResource = BTreeMap<ConfigResource, Vec<ConfigEntry>>;
 /// Whether the cluster applies changes of settings, or only checks them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlterMode {
-    /// It applies them.
+    /// The cluster applies the changes.
     Apply,
-    /// It only answers whether it would accept them.
+    /// The cluster only validates the changes (a dry run).
     ValidateOnly,
 }
 
@@ -175,12 +168,12 @@ impl KafkaClient {
         }
 
         for resource in broker_resources {
-            // Only a broker itself knows its file.
+            // Only the broker itself knows its static config.
             if let ConfigResource::Broker(id) = resource {
-                let answer = self
+                let response = self
                     .send_to_broker(*id, &describe_configs_request(&[resource], keys))
                     .await?;
-                collect_configs(answer, keys, &mut found)?;
+                collect_configs(response, keys, &mut found)?;
             }
         }
         Ok(found)
@@ -206,11 +199,11 @@ impl KafkaClient {
             .with_resources(vec![changed])
             .with_validate_only(mode == AlterMode::ValidateOnly);
 
-        let answer = match resource {
+        let response = match resource {
             ConfigResource::Broker(id) => self.send_to_broker(*id, &request).await?,
             _ => self.send_to_any(&request).await?,
         };
-        check_refusals(answer.responses.iter().map(|r| {
+        check_refusals(response.responses.iter().map(|r| {
             BrokerRefusal::from_code(
                 resource.to_string(),
                 r.error_code,
@@ -266,17 +259,17 @@ fn describe_configs_request(
 }
 
 fn collect_configs(
-    answer: DescribeConfigsResponse,
+    response: DescribeConfigsResponse,
     keys: &[&str],
     into: &mut ConfigsByResource,
 ) -> Result<()> {
-    check_refusals(answer.results.iter().map(|r| {
+    check_refusals(response.results.iter().map(|r| {
         let what = ConfigResource::from_wire(r.resource_type, &r.resource_name)
             .map_or_else(|| r.resource_name.to_string(), |known| known.to_string());
         BrokerRefusal::from_code(what, r.error_code, r.error_message.as_deref())
     }))?;
 
-    for result in &answer.results {
+    for result in &response.results {
         if let Some(resource) =
             ConfigResource::from_wire(result.resource_type, &result.resource_name)
         {
@@ -299,8 +292,6 @@ fn read_config_entry(raw: &DescribeConfigsResourceResult) -> ConfigEntry {
             .map(ToString::to_string)
             .filter(|_| !raw.is_sensitive),
         source: ConfigSource::from_wire(raw.config_source),
-        read_only: raw.read_only,
-        sensitive: raw.is_sensitive,
     }
 }
 

@@ -9,38 +9,39 @@ use sdtd_model::retry::Retry;
 use super::client::KafkaClient;
 use crate::wire::{BrokerError, KafkaRequest, Result};
 
-/// How long to wait for a new controller. A dead one is replaced when its session expires, after
-/// 18 s by default.
-const FAILOVER: Duration = Duration::from_secs(30);
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// How long to wait for a controller failover. A dead controller is replaced when its session
+/// expires, after 18 s by default.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 impl KafkaClient {
     /// Sends the controller a request in no version above `cap`, and converts the response with
-    /// `judge`.
+    /// `check_response`.
     ///
-    /// If the controller has moved, the request is repeated for up to 30 s. A former controller
-    /// says so by an error code, so `judge` must return the refusals in the response.
+    /// If the controller has moved, the request is retried for up to 30 s. A former controller
+    /// responds with `NOT_CONTROLLER`, so `check_response` must return the response's error codes
+    /// as errors.
     pub(crate) async fn send_to_controller<R: KafkaRequest, T>(
         &self,
         request: &R,
         cap: i16,
-        judge: impl Fn(R::Response) -> Result<T>,
+        check_response: impl Fn(R::Response) -> Result<T>,
     ) -> Result<T> {
-        let mut retry = Retry::new("reach the controller", FIRST_PAUSE)
-            .doubling_up_to(LONGEST_PAUSE)
-            .within(FAILOVER);
+        let mut retry = Retry::new("reach the controller", MIN_BACKOFF)
+            .doubling_up_to(MAX_BACKOFF)
+            .within(FAILOVER_TIMEOUT);
         loop {
             let failure = match self.find_controller().await? {
                 Some(id) => match self
                     .send_to_broker_capped(id, request, cap)
                     .await
-                    .and_then(&judge)
+                    .and_then(&check_response)
                 {
                     Err(error) if may_have_moved(&error) => error,
                     result => return result,
                 },
-                None => BrokerError::NoController(FAILOVER),
+                None => BrokerError::NoController(FAILOVER_TIMEOUT),
             };
 
             let pause = retry.next_pause(&failure).ok_or(failure)?;
@@ -59,9 +60,9 @@ impl KafkaClient {
 
 /// Whether the controller may have changed, so that the request is sent again.
 ///
-/// A timeout of the request itself is no such sign, since the change may be under way. A timeout of
-/// the version request before it is one: through a tunnel, a host that is off accepts connections
-/// and stays silent.
+/// A timeout of the request itself does not count, since the change may be in progress. A timeout
+/// of the preceding `ApiVersions` request does: through a tunnel, connecting to a powered-off host
+/// succeeds, but no response arrives.
 fn may_have_moved(error: &BrokerError) -> bool {
     match error {
         BrokerError::Dial { .. } | BrokerError::Io { .. } | BrokerError::UnknownBroker(_) => true,

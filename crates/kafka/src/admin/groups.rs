@@ -1,8 +1,8 @@
 //! Finds the coordinator of a consumer group, and commits and reads the group's offsets there.
 //!
-//! No member joins here. A coordinator keeps the offsets of consumers that choose their partitions
-//! themselves in the same way, and it lets the first member of a new group wait three seconds for
-//! others.
+//! No member joins the group here. The coordinator stores the offsets of consumers with manual
+//! assignment in the same way, and joining would cost three seconds, for which the first member of
+//! a new group waits for others.
 
 use std::collections::BTreeMap;
 
@@ -53,10 +53,10 @@ impl MemberIdentity {
     }
 }
 
-/// The requests about a group's offsets, for each client that has a way to reach the brokers.
+/// Requests for a group's committed offsets, shared by all clients that can send to brokers.
 #[async_trait]
 pub(crate) trait GroupOffsets: Sync {
-    /// Sends a request that any broker can answer, in no version above `max_version`.
+    /// Sends a request that any broker can serve, in no version above `max_version`.
     async fn ask_any_broker<R>(&self, request: &R, max_version: i16) -> Result<R::Response>
     where
         R: KafkaRequest<Response: Send> + Sync;
@@ -71,8 +71,8 @@ pub(crate) trait GroupOffsets: Sync {
     where
         R: KafkaRequest<Response: Send> + Sync;
 
-    /// Asks which broker coordinates a group. On a new cluster, this creates the topic for all
-    /// offsets.
+    /// Finds the broker that coordinates a group. On a new cluster, this creates the topic
+    /// `__consumer_offsets`.
     async fn find_coordinator(&self, group: &str) -> Result<i32> {
         let request = FindCoordinatorRequest::default().with_key(to_str_bytes(group));
         let response = self.ask_any_broker(&request, FIND_ONE_GROUP).await?;
@@ -113,7 +113,7 @@ pub(crate) trait GroupOffsets: Sync {
         Ok(group.committed)
     }
 
-    /// Fetches all offsets that a group has committed, and adds them to it with their metadata.
+    /// Fetches a group's committed offsets with their metadata, and adds them to `group`.
     async fn add_offsets(&self, coordinator: i32, group: &mut ConsumerGroup) -> Result<()> {
         let request = OffsetFetchRequest::default()
             .with_group_id(group_id(&group.name))
@@ -124,10 +124,15 @@ pub(crate) trait GroupOffsets: Sync {
         check_group_error(&group.name, response.error_code)?;
 
         for topic in &response.topics {
-            for one in &topic.partitions {
-                check_group_error(&group.name, one.error_code)?;
-                let id = TopicPartition::new(&topic.name, one.partition_index);
-                add_offset(group, id, one.committed_offset, one.metadata.as_deref());
+            for partition in &topic.partitions {
+                check_group_error(&group.name, partition.error_code)?;
+                let id = TopicPartition::new(&topic.name, partition.partition_index);
+                add_offset(
+                    group,
+                    id,
+                    partition.committed_offset,
+                    partition.metadata.as_deref(),
+                );
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! What the cluster says of itself: brokers, topics, partitions.
+//! The cluster's metadata as plain data: brokers, topics and partitions.
 
 use std::collections::BTreeSet;
 
@@ -6,15 +6,14 @@ use kafka_protocol::messages::MetadataResponse;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use serde::{Deserialize, Serialize};
 
 /// The brokers and topics of a cluster, as one broker reports them.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterMetadata {
     /// The cluster's id.
     pub cluster_id: Option<String>,
-    /// The broker that takes requests for the controller; in KRaft mode this is *any* live broker.
-    /// For the active controller, see [`crate::KafkaClient::active_controller`].
+    /// The broker that accepts requests for the controller; in KRaft mode this is *any* live
+    /// broker. For the active controller, see [`crate::KafkaClient::active_controller`].
     pub controller: Option<i32>,
     /// The registered brokers, sorted by ID.
     pub brokers: Vec<BrokerMetadata>,
@@ -23,42 +22,42 @@ pub struct ClusterMetadata {
 }
 
 /// A registered broker: its ID, the host and port that it advertises, and its rack.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerMetadata {
-    /// Its id.
+    /// The broker's ID.
     pub id: i32,
-    /// The host name that it advertises.
+    /// The broker's advertised host name.
     pub host: String,
-    /// The port that it advertises.
+    /// The broker's advertised port.
     pub port: u16,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
 }
 
 /// A topic in the cluster's metadata.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicMetadata {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Whether it is an internal topic of Kafka.
+    /// Whether the topic is internal to Kafka.
     pub internal: bool,
-    /// The error code that the cluster reports for it; 0 if there is none.
+    /// The topic's error code in the response; 0 if there is none.
     pub error: i16,
-    /// Its partitions, sorted by index.
+    /// The topic's partitions, sorted by index.
     pub partitions: Vec<PartitionMetadata>,
 }
 
 /// A partition in the cluster's metadata.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartitionMetadata {
-    /// Its index.
+    /// The partition's index.
     pub index: i32,
-    /// The broker that leads it; `None` if none does.
+    /// The leader's broker ID; `None` if the partition has no leader.
     pub leader: Option<i32>,
     /// The brokers that have a replica. The first is the preferred leader.
     pub replicas: Vec<i32>,
-    /// The brokers whose replica is in sync. Without a leader, the last one stays listed here
-    /// although it is dead.
+    /// The in-sync replicas (ISR). In a leaderless partition, the last member stays listed although
+    /// its broker is dead.
     pub isr: Vec<i32>,
     /// The brokers whose replica is offline, since the broker or its disk is down.
     pub offline: Vec<i32>,
@@ -112,15 +111,16 @@ impl PartitionMetadata {
 }
 
 impl From<MetadataResponse> for ClusterMetadata {
-    fn from(answer: MetadataResponse) -> Self {
+    fn from(response: MetadataResponse) -> Self {
         let mut brokers: Vec<BrokerMetadata> =
-            answer.brokers.iter().filter_map(read_broker).collect();
+            response.brokers.iter().filter_map(read_broker).collect();
         brokers.sort_by_key(|b| b.id);
-        let mut topics: Vec<TopicMetadata> = answer.topics.iter().filter_map(read_topic).collect();
+        let mut topics: Vec<TopicMetadata> =
+            response.topics.iter().filter_map(read_topic).collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Self {
-            cluster_id: answer.cluster_id.map(|id| id.to_string()),
-            controller: valid_id(answer.controller_id.0),
+            cluster_id: response.cluster_id.map(|id| id.to_string()),
+            controller: valid_id(response.controller_id.0),
             brokers,
             topics,
         }

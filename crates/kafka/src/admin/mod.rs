@@ -1,4 +1,4 @@
-//! [`KafkaClient`], which asks a cluster about its state and changes it.
+//! [`KafkaClient`], the admin client that describes and alters a cluster.
 //!
 //! `client.rs` and `controller.rs` choose the broker for a request. Each other file has the
 //! requests about one subject, and converts their responses to plain data. Nothing here decides
@@ -15,11 +15,11 @@ mod reassignments;
 mod topics;
 
 pub use client::KafkaClient;
-pub(crate) use client::metadata_request;
+pub(crate) use client::{DEFAULT_REQUEST_TIMEOUT, metadata_request};
 pub use config::{
     AlterMode, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource,
 };
-pub(crate) use config::{FEW, MIN_ISR};
+pub(crate) use config::{LOW_REPLICATION_FACTOR, MIN_ISR};
 pub(crate) use groups::{
     GroupOffsets, MemberIdentity, add_offset, check_group_error, describe_group, group_id,
 };

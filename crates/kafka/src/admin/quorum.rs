@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, ReplicaState};
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
-use serde::{Deserialize, Serialize};
 
 use super::client::KafkaClient;
 use crate::wire::{BrokerEndpoint, BrokerError, Result, check_error_code, topic_name};
@@ -13,11 +12,11 @@ use crate::wire::{BrokerEndpoint, BrokerError, Result, check_error_code, topic_n
 const METADATA_LOG: &str = "__cluster_metadata";
 
 /// The state of a KRaft cluster's controller quorum: its leader, voters and observers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControllerQuorum {
     /// The ID of the active controller; `None` if there is none.
     pub leader: Option<i32>,
-    /// How often leadership has changed.
+    /// The leader epoch, which grows with each election.
     pub epoch: i32,
     /// Up to which offset the metadata log is committed.
     pub high_watermark: i64,
@@ -26,28 +25,27 @@ pub struct ControllerQuorum {
     /// Brokers and controllers without a vote, which replicate the metadata log.
     pub observers: Vec<QuorumMember>,
     /// The addresses of each controller's listeners by its ID, as `HOST:PORT`, from Kafka 3.9 on.
-    #[serde(default)]
     pub endpoints: BTreeMap<i32, Vec<String>>,
 }
 
 /// A voter or observer of the controller quorum, and how far it has replicated the metadata log.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumMember {
     /// The node's id.
     pub id: i32,
-    /// The ID of its metadata directory, from Kafka 3.9 on.
+    /// The ID of the node's metadata directory, from Kafka 3.9 on.
     pub directory: Option<[u8; 16]>,
-    /// Up to which offset it has replicated the metadata log.
+    /// The node's end offset in the metadata log.
     pub log_end: i64,
-    /// When it last fetched from the leader, in milliseconds since 1970; -1 if unknown.
+    /// When the node last fetched from the leader, in Unix milliseconds; -1 if unknown.
     pub last_fetch: i64,
-    /// When it was last in sync with the leader, in milliseconds since 1970; -1 if unknown.
+    /// When the node was last caught up with the leader, in Unix milliseconds; -1 if unknown.
     pub last_caught_up: i64,
 }
 
 impl ControllerQuorum {
-    /// Returns by how many ms a voter lags behind the leader; `None` if it has no vote, or was
-    /// never in sync.
+    /// Returns a voter's lag behind the leader in ms; `None` if the node is no voter, or has never
+    /// caught up.
     #[must_use]
     pub fn voter_lag_ms(&self, id: i32) -> Option<i64> {
         if self.leader == Some(id) {
@@ -58,8 +56,8 @@ impl ControllerQuorum {
         (voter.last_caught_up >= 0).then_some(leader.last_caught_up - voter.last_caught_up)
     }
 
-    /// Returns the latest observer with this ID and its lag in ms, if known; `None` if it or the
-    /// leader is missing.
+    /// Returns the observer with this ID that fetched last, and its lag in ms if known; `None` if
+    /// the observer or the leader is missing.
     #[must_use]
     pub fn observer(&self, id: i32) -> Option<(&QuorumMember, Option<i64>)> {
         let all = self.observers.iter().filter(|observer| observer.id == id);
@@ -69,7 +67,7 @@ impl ControllerQuorum {
         Some((newest, (newest.last_caught_up >= 0).then_some(behind)))
     }
 
-    /// Returns the voter with this ID; `None` if it has no vote.
+    /// Returns the voter with this ID; `None` if the node is no voter.
     #[must_use]
     pub fn voter(&self, id: i32) -> Option<&QuorumMember> {
         self.voters.iter().find(|voter| voter.id == id)
@@ -85,8 +83,8 @@ impl KafkaClient {
         read_quorum(self.send_to_any(&quorum_request()).await?)
     }
 
-    /// Asks this one broker or controller for the state of the controller quorum.
-    /// A broker forwards the request; a controller only answers if it is the active one (KIP-919).
+    /// Fetches the state of the controller quorum from one broker or controller. A broker forwards
+    /// the request; a controller only serves it if it is the active controller (KIP-919).
     ///
     /// # Errors
     /// [`BrokerError::Refused`] from a controller that does not lead.
@@ -117,11 +115,11 @@ fn quorum_request() -> DescribeQuorumRequest {
     DescribeQuorumRequest::default().with_topics(vec![log])
 }
 
-fn read_quorum(answer: DescribeQuorumResponse) -> Result<ControllerQuorum> {
+fn read_quorum(response: DescribeQuorumResponse) -> Result<ControllerQuorum> {
     let what = "the quorum of controllers";
-    check_error_code(what, answer.error_code, answer.error_message.as_deref())?;
+    check_error_code(what, response.error_code, response.error_message.as_deref())?;
 
-    let Some(log) = answer.topics.iter().flat_map(|t| &t.partitions).next() else {
+    let Some(log) = response.topics.iter().flat_map(|t| &t.partitions).next() else {
         let empty = "the answer about the quorum is empty";
         return Err(BrokerError::Exchange(empty.to_owned()));
     };
@@ -133,7 +131,7 @@ fn read_quorum(answer: DescribeQuorumResponse) -> Result<ControllerQuorum> {
         high_watermark: log.high_watermark,
         voters: read_sorted_members(&log.current_voters),
         observers: read_sorted_members(&log.observers),
-        endpoints: answer.nodes.iter().map(controller_endpoints).collect(),
+        endpoints: response.nodes.iter().map(controller_endpoints).collect(),
     })
 }
 

@@ -11,18 +11,17 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest,
     ListPartitionReassignmentsRequest,
 };
-use serde::{Deserialize, Serialize};
 
 use super::client::KafkaClient;
 use crate::wire::{BrokerRefusal, Result, check_error_code, check_refusals, topic_name};
 
 const PREFERRED: i8 = 0;
-/// The election of any live replica, even if it lacks messages.
+/// The election type that lets any live replica lead, even one outside the ISR.
 const UNCLEAN: i8 = 1;
 
 /// A partition that the controller is moving, with all its replicas and those being added and
 /// removed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OngoingReassignment {
     /// The topic.
     pub topic: String,
@@ -37,7 +36,7 @@ pub struct OngoingReassignment {
 }
 
 /// A request to move a partition's replicas to certain brokers, or to cancel such a move.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaMove {
     /// The topic.
     pub topic: String,
@@ -53,16 +52,16 @@ impl KafkaClient {
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(self.change_timeout_ms())
             .with_topics(None);
-        let answer = self
-            .send_to_controller(&request, i16::MAX, |answer| {
-                let message = answer.error_message.as_deref();
-                check_error_code("the list of reassignments", answer.error_code, message)?;
-                Ok(answer)
+        let response = self
+            .send_to_controller(&request, i16::MAX, |response| {
+                let message = response.error_message.as_deref();
+                check_error_code("the list of reassignments", response.error_code, message)?;
+                Ok(response)
             })
             .await?;
 
         let mut found = Vec::new();
-        for topic in &answer.topics {
+        for topic in &response.topics {
             for partition in &topic.partitions {
                 found.push(OngoingReassignment {
                     topic: topic.name.to_string(),
@@ -77,8 +76,8 @@ impl KafkaClient {
         Ok(found)
     }
 
-    /// Requests that reassignments start or are canceled, without waiting for them.
-    /// Canceling one that is not ongoing is no error.
+    /// Starts or cancels reassignments, without waiting for them to complete. Canceling a
+    /// reassignment that is not in progress is no error.
     ///
     /// # Errors
     /// [`crate::BrokerError::Refused`] lists all partitions that the cluster refuses. The others
@@ -109,11 +108,11 @@ impl KafkaClient {
             .with_timeout_ms(self.change_timeout_ms())
             .with_topics(topics.collect());
 
-        self.send_to_controller(&request, i16::MAX, |answer| {
-            let message = answer.error_message.as_deref();
-            check_error_code("the reassignment", answer.error_code, message)?;
+        self.send_to_controller(&request, i16::MAX, |response| {
+            let message = response.error_message.as_deref();
+            check_error_code("the reassignment", response.error_code, message)?;
 
-            let partitions = answer.responses.iter().flat_map(|t| {
+            let partitions = response.responses.iter().flat_map(|t| {
                 t.partitions.iter().map(|p| {
                     let message = p.error_message.as_deref();
                     BrokerRefusal::from_code(
@@ -142,7 +141,8 @@ impl KafkaClient {
         self.elect_leaders(PREFERRED, topics).await
     }
 
-    /// Makes any live replica lead partitions that have no leader. Messages that it lacks are lost.
+    /// Elects any live replica as the leader of leaderless partitions. Messages that the new leader
+    /// lacks are lost.
     ///
     /// # Errors
     /// [`crate::BrokerError::Refused`] lists all partitions of which no replica can lead now.
@@ -150,7 +150,7 @@ impl KafkaClient {
         self.elect_leaders(UNCLEAN, Some(topics)).await
     }
 
-    /// Requests an election of leaders, preferred or unclean. It is no error if one is not needed.
+    /// Requests a preferred or unclean leader election. `ELECTION_NOT_NEEDED` is no error.
     async fn elect_leaders(
         &self,
         kind: i8,
@@ -169,10 +169,10 @@ impl KafkaClient {
             .with_topic_partitions(partitions)
             .with_timeout_ms(self.change_timeout_ms());
 
-        self.send_to_controller(&request, i16::MAX, |answer| {
-            check_error_code("the election", answer.error_code, None)?;
+        self.send_to_controller(&request, i16::MAX, |response| {
+            check_error_code("the election", response.error_code, None)?;
 
-            let partitions = answer.replica_election_results.iter().flat_map(|t| {
+            let partitions = response.replica_election_results.iter().flat_map(|t| {
                 t.partition_result.iter().map(|p| {
                     let message = p.error_message.as_deref();
                     BrokerRefusal::from_code(

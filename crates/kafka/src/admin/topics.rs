@@ -26,7 +26,7 @@ const DELETE_BY_NAME: i16 = 5;
 /// A topic to create, with either a number of replicas or the brokers of each partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// The number of partitions; ignored if `assignment` is set.
     pub partitions: i32,
@@ -35,7 +35,7 @@ pub struct NewTopic {
     /// The brokers with a replica of each partition, the preferred leader first. If empty, the
     /// cluster chooses them.
     pub assignment: Vec<Vec<i32>>,
-    /// Its settings.
+    /// The topic's configs.
     pub config: BTreeMap<String, String>,
 }
 
@@ -53,8 +53,8 @@ impl KafkaClient {
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(to_creatable_topic).collect())
             .with_timeout_ms(self.change_timeout_ms());
-        let sent = self.send_to_controller(&request, i16::MAX, |answer| {
-            check_refusals(answer.topics.iter().map(|t| {
+        let sent = self.send_to_controller(&request, i16::MAX, |response| {
+            check_refusals(response.topics.iter().map(|t| {
                 BrokerRefusal::from_code(
                     describe_topic(&t.name),
                     t.error_code,
@@ -90,8 +90,8 @@ impl KafkaClient {
         let request = DeleteTopicsRequest::default()
             .with_topic_names(names.iter().map(|n| topic_name(n)).collect())
             .with_timeout_ms(self.change_timeout_ms());
-        self.send_to_controller(&request, DELETE_BY_NAME, |answer| {
-            check_refusals(answer.responses.iter().map(|t| {
+        self.send_to_controller(&request, DELETE_BY_NAME, |response| {
+            check_refusals(response.responses.iter().map(|t| {
                 let name = t
                     .name
                     .as_ref()
@@ -116,8 +116,8 @@ impl KafkaClient {
         let request = CreatePartitionsRequest::default()
             .with_topics(vec![wanted])
             .with_timeout_ms(self.change_timeout_ms());
-        self.send_to_controller(&request, i16::MAX, |answer| {
-            check_refusals(answer.results.iter().map(|t| {
+        self.send_to_controller(&request, i16::MAX, |response| {
+            check_refusals(response.results.iter().map(|t| {
                 BrokerRefusal::from_code(
                     describe_topic(&t.name),
                     t.error_code,
@@ -135,10 +135,10 @@ impl KafkaClient {
     /// registry.
     pub async fn unregister_broker(&self, id: i32) -> Result<()> {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-        let sent = self.send_to_controller(&request, i16::MAX, |answer| {
-            let message = answer.error_message.as_deref();
+        let sent = self.send_to_controller(&request, i16::MAX, |response| {
+            let message = response.error_message.as_deref();
             let what = format!("the registration of broker {id}");
-            check_error_code(what, answer.error_code, message)
+            check_error_code(what, response.error_code, message)
         });
 
         let nothing_to_do = [
@@ -156,14 +156,14 @@ impl KafkaClient {
     /// with a leader.
     ///
     /// # Errors
-    /// [`BrokerError::NotYet`] after three times the time limit of a request.
+    /// [`BrokerError::NotYet`] after three times the request timeout.
     pub async fn wait_for_topic(&self, topic: &str, partitions: usize) -> Result<()> {
         let describe_timeout = || format!("not every broker knows the leaders of topic {topic}");
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
-            let seen = self.fetch_metadata_of(&[topic]).await?;
-            let all = self.metadata_of_each_broker(&seen, &[topic]).await?;
-            let mut views = all.iter().chain([&seen]);
-            let led = views.all(|theirs| has_leaders(theirs, topic, partitions));
+            let metadata = self.fetch_metadata_of(&[topic]).await?;
+            let all = self.metadata_of_each_broker(&metadata, &[topic]).await?;
+            let mut views = all.iter().chain([&metadata]);
+            let led = views.all(|view| has_leaders(view, topic, partitions));
             Ok(led.then_some(()))
         })
         .await
@@ -183,8 +183,8 @@ impl KafkaClient {
     pub(crate) async fn wait_for_leaders(&self, topic: &str, partitions: usize) -> Result<()> {
         let describe_timeout = || format!("topic {topic} still has partitions without a leader");
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
-            let seen = self.fetch_metadata_of(&[topic]).await?;
-            Ok(has_leaders(&seen, topic, partitions).then_some(()))
+            let metadata = self.fetch_metadata_of(&[topic]).await?;
+            Ok(has_leaders(&metadata, topic, partitions).then_some(()))
         })
         .await
     }
@@ -192,21 +192,20 @@ impl KafkaClient {
     /// Waits until no live broker lists any of these topics.
     ///
     /// # Errors
-    /// [`BrokerError::NotYet`] after three times the time limit of a request.
+    /// [`BrokerError::NotYet`] after three times the request timeout.
     pub async fn wait_for_topic_deletion(&self, topics: &[&str]) -> Result<()> {
         let describe_timeout = || format!("topic {} is still listed", topics.join(", "));
         let unknown = ResponseError::UnknownTopicOrPartition.code();
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
             let known = self.fetch_metadata_of(&[]).await?;
             let all = self.metadata_of_each_broker(&known, topics).await?;
-            let mut seen = all.iter().flat_map(|theirs| &theirs.topics);
-            Ok(seen.all(|t| t.error == unknown).then_some(()))
+            let mut metadata = all.iter().flat_map(|view| &view.topics);
+            Ok(metadata.all(|t| t.error == unknown).then_some(()))
         })
         .await
     }
 
-    /// Returns how long the cluster may take for a change: 80 % of this client's time limit for a
-    /// request.
+    /// Returns the server-side timeout for a change: 80 % of this client's request timeout.
     pub(crate) fn change_timeout_ms(&self) -> i32 {
         i32::try_from(self.timeout().as_millis() * 4 / 5).unwrap_or(i32::MAX)
     }
@@ -225,8 +224,8 @@ pub(crate) fn ignore_unknown_topic(result: Result<()>) -> Result<()> {
     }
 }
 
-fn has_leaders(seen: &ClusterMetadata, topic: &str, partitions: usize) -> bool {
-    seen.topic(topic).is_some_and(|found| {
+fn has_leaders(metadata: &ClusterMetadata, topic: &str, partitions: usize) -> bool {
+    metadata.topic(topic).is_some_and(|found| {
         found.partitions.len() == partitions && found.partitions.iter().all(|p| p.leader.is_some())
     })
 }

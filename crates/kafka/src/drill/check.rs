@@ -1,9 +1,9 @@
-//! Checks a finished load for lost messages.
+//! Checks a drill's finished load for lost messages.
 //!
-//! 1. It waits until the cluster is healthy.
-//! 2. It reads the topic once with each replica as the leader, since each must have every message.
-//!    Then the preferred leaders are restored.
-//! 3. An unhealthy cluster is read only once, under the leaders that it has.
+//! 1. Wait until the cluster is healthy.
+//! 2. Read the topic once with each replica as the leader, since each must have every message. Then
+//!    restore the preferred leaders.
+//! 3. Read an unhealthy cluster only once, from its current leaders.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,12 +27,12 @@ use super::{healed, settings};
 use crate::admin::KafkaClient;
 use crate::members::client_of_service;
 use crate::messaging::single_message::LedPartition;
-use crate::wire::Result as Answered;
+use crate::wire::Result as BrokerResult;
 
-/// How long fetching one message may take.
-const LOOK: Duration = Duration::from_secs(10);
+/// The timeout for fetching a single message.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a healthy cluster after the original leaders were restored.
-const PUT_BACK: Duration = Duration::from_secs(30);
+const RESTORED_HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reads the topic of a finished load, and returns the verdict.
 ///
@@ -43,28 +43,28 @@ pub async fn check_load(
     driver_request: DriverRequest<'_>,
     load_check: &LoadCheck,
 ) -> Result<LoadVerdict, Problem> {
-    let place = load_check.record.display();
+    let path = load_check.record.display();
     let record = LoadRecord::read(&load_check.record)
-        .map_err(|e| Problem::new(ErrorCode::LocalFileFailed, format!("{place}: {e}")))?;
+        .map_err(|e| Problem::new(ErrorCode::LocalFileFailed, format!("{path}: {e}")))?;
 
     let client = client_of_service(driver_request);
     let reader = choose_load_client(driver_request);
     let healed = healed::wait_until_healthy(driver_request, &client, load_check.within).await;
 
     let topic = &record.header.topic;
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     let mut replicas = ReplicasByPartition::new();
     match leaders::replicas_of_topic(&client, topic).await {
         Ok(found) => replicas = found,
-        Err(error) => wrong.push(format!("the brokers of the topic are unknown: {error}")),
+        Err(error) => failures.push(format!("the brokers of the topic are unknown: {error}")),
     }
-    wrong.extend(unsuitable_settings(&client, topic, &replicas).await);
+    failures.extend(unsuitable_settings(&client, topic, &replicas).await);
 
     let readings = if healed.is_ok() {
         check_reachable(driver_request).await?;
         let (readings, trouble) =
             read_under_each_leader(&client, &reader, &record, &replicas).await;
-        wrong.extend(trouble);
+        failures.extend(trouble);
         readings
     } else {
         vec![read_topic(&client, &reader, &record).await]
@@ -81,12 +81,13 @@ pub async fn check_load(
 
     let healed_ms = match healed {
         Ok(took) => {
-            let after = healed::wait_until_healthy(driver_request, &client, PUT_BACK).await;
-            wrong.extend(after.err().unwrap_or_default());
+            let after =
+                healed::wait_until_healthy(driver_request, &client, RESTORED_HEALTH_TIMEOUT).await;
+            failures.extend(after.err().unwrap_or_default());
             u64::try_from(took.as_millis()).ok()
         }
         Err(why) => {
-            wrong.extend(why);
+            failures.extend(why);
             None
         }
     };
@@ -96,7 +97,7 @@ pub async fn check_load(
         client: reader.name().to_owned(),
         ..verdict
     };
-    Ok(verdict.with_failures(wrong))
+    Ok(verdict.with_failures(failures))
 }
 
 async fn unsuitable_settings(
@@ -104,9 +105,9 @@ async fn unsuitable_settings(
     topic: &str,
     replicas: &ReplicasByPartition,
 ) -> Vec<String> {
-    let least = replicas.values().map(Vec::len).min().unwrap_or_default();
+    let min_replicas = replicas.values().map(Vec::len).min().unwrap_or_default();
     match settings::effective_settings(client, topic).await {
-        Ok(have) => settings::unsuitable_settings(&have, least),
+        Ok(have) => settings::unsuitable_settings(&have, min_replicas),
         Err(error) => vec![format!("the topic's settings are unknown: {error}")],
     }
 }
@@ -121,21 +122,21 @@ async fn read_under_each_leader(
 ) -> (Vec<TopicReadResult>, Vec<String>) {
     let turns = replicas.values().map(Vec::len).max().unwrap_or_default();
     let mut readings = Vec::new();
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for turn in 0..turns {
         let order = leaders::rotate_replicas(replicas, turn);
         match read_under_leader(client, reader, record, &order).await {
             Ok(reading) => readings.push(reading),
-            Err(error) => wrong.push(format!("reading {}: {error}", turn + 1)),
+            Err(error) => failures.push(format!("reading {}: {error}", turn + 1)),
         }
     }
 
     if let Err(error) =
         leaders::make_first_replicas_lead(client, &record.header.topic, replicas).await
     {
-        wrong.push(format!("the preferred leaders were not restored: {error}"));
+        failures.push(format!("the preferred leaders were not restored: {error}"));
     }
-    (readings, wrong)
+    (readings, failures)
 }
 
 /// Makes the first replica of each list the leader, and reads the topic.
@@ -145,7 +146,7 @@ async fn read_under_leader(
     reader: &Arc<dyn LoadClient>,
     record: &LoadRecord,
     order: &ReplicasByPartition,
-) -> Answered<TopicReadResult> {
+) -> BrokerResult<TopicReadResult> {
     let before = leaders::make_first_replicas_lead(client, &record.header.topic, order).await?;
     let mut reading = read_topic(client, reader, record).await;
     reading
@@ -179,11 +180,13 @@ async fn read_topic(
             .push(format!("the leaders are unknown: {error}")),
     }
 
-    let twice = reading.duplicates().into_iter();
-    let places: BTreeSet<TopicPosition> = twice.flat_map(|(first, again)| [first, again]).collect();
-    for place in places {
-        if let Some(writer) = find_writer(client, &record.header.topic, &reading, place).await {
-            reading.writers.insert(place, writer);
+    let duplicates = reading.duplicates().into_iter();
+    let positions: BTreeSet<TopicPosition> = duplicates
+        .flat_map(|(first, again)| [first, again])
+        .collect();
+    for position in positions {
+        if let Some(writer) = find_writer(client, &record.header.topic, &reading, position).await {
+            reading.writers.insert(position, writer);
         }
     }
     reading
@@ -201,7 +204,7 @@ async fn find_writer(
         partition: TopicPartition::new(topic, position.partition),
     };
     let message = partition
-        .read_message(position.offset, LOOK)
+        .read_message(position.offset, FETCH_TIMEOUT)
         .await
         .inspect_err(|error| debug!(%error, "could not find the producer of a duplicate"))
         .ok()?;

@@ -15,28 +15,30 @@ use crate::admin::{
 use crate::health::partitions;
 use crate::kraft::controllers;
 use crate::members::expected_broker_ids;
-use crate::replicas::reassignment::{FETCHING, RATES, SENDING};
+use crate::replicas::reassignment::{
+    FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS, THROTTLE_RATE_KEYS,
+};
 use crate::verify::message_probe;
 use crate::wire::Result;
 
-/// The pause between two checks.
-const PAUSE: Duration = Duration::from_millis(500);
-/// How many partitions are named for each broker.
-const NAMED: usize = 3;
+/// The interval between health checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How many out-of-sync partitions are listed for each broker.
+const MAX_LISTED_PARTITIONS: usize = 3;
 
 /// The settings that throttle replication. They must only be set while replicas are being moved.
 const THROTTLES: [&str; 5] = [
-    RATES[0],
-    RATES[1],
+    THROTTLE_RATE_KEYS[0],
+    THROTTLE_RATE_KEYS[1],
     "replica.alter.log.dirs.io.max.bytes.per.second",
-    SENDING,
-    FETCHING,
+    LEADER_THROTTLED_REPLICAS,
+    FOLLOWER_THROTTLED_REPLICAS,
 ];
 
-/// Everything about a cluster from which its health is judged.
+/// The cluster state that a health check evaluates.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterSnapshot {
-    /// The IDs of the brokers that should be there.
+    /// The IDs of the brokers that should be registered.
     pub expected: Vec<i32>,
     /// The metadata that each broker has, by the broker's ID.
     pub views: BTreeMap<i32, ClusterMetadata>,
@@ -48,7 +50,7 @@ pub struct ClusterSnapshot {
     pub moves: Vec<OngoingReassignment>,
     /// The settings of topics and brokers.
     pub configs: ConfigsByResource,
-    /// When the snapshot was taken, in seconds since 1970.
+    /// When the snapshot was taken, in Unix seconds.
     pub now: u64,
 }
 
@@ -56,31 +58,31 @@ pub struct ClusterSnapshot {
 /// leftover throttles.
 #[must_use]
 pub fn find_cluster_problems(state: &ClusterSnapshot) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for id in &state.expected {
         match state.views.get(id) {
-            None => wrong.push(format!("broker {id} does not answer")),
-            Some(view) => wrong.extend(problems_seen_by(*id, view, &state.expected)),
+            None => problems.push(format!("broker {id} does not answer")),
+            Some(view) => problems.extend(problems_seen_by(*id, view, &state.expected)),
         }
     }
 
-    wrong.extend(controller_disagreement(state));
-    wrong.extend(state.quorum.clone());
+    problems.extend(controller_disagreement(state));
+    problems.extend(state.quorum.clone());
     for moving in &state.moves {
-        wrong.push(format!(
+        problems.push(format!(
             "{}-{} is still being moved",
             moving.topic, moving.partition
         ));
     }
-    wrong.extend(leftover_throttles(&state.configs));
-    wrong.extend(leftover_probe_topics(state));
-    wrong
+    problems.extend(leftover_throttles(&state.configs));
+    problems.extend(leftover_probe_topics(state));
+    problems
 }
 
 /// Lists the brokers missing in one broker's metadata, and sums up its unhealthy partitions in one
 /// more line.
 fn problems_seen_by(id: i32, view: &ClusterMetadata, expected: &[i32]) -> Vec<String> {
-    let mut wrong: Vec<String> = expected
+    let mut problems: Vec<String> = expected
         .iter()
         .filter(|other| view.broker(**other).is_none())
         .map(|other| format!("broker {id} reports that broker {other} is not registered"))
@@ -90,16 +92,16 @@ fn problems_seen_by(id: i32, view: &ClusterMetadata, expected: &[i32]) -> Vec<St
     if !blocked.is_empty() {
         let first: Vec<String> = blocked
             .iter()
-            .take(NAMED)
+            .take(MAX_LISTED_PARTITIONS)
             .map(ToString::to_string)
             .collect();
-        wrong.push(format!(
+        problems.push(format!(
             "{} partitions are not in sync according to broker {id}: {}",
             blocked.len(),
             first.join("; ")
         ));
     }
-    wrong
+    problems
 }
 
 /// Returns a problem if the brokers report different controllers, or none.
@@ -121,24 +123,24 @@ fn controller_disagreement(state: &ClusterSnapshot) -> Option<String> {
 /// Lists replication throttles that are set on topics or brokers, except those in the brokers'
 /// files.
 fn leftover_throttles(configs: &ConfigsByResource) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (resource, entries) in configs {
         for entry in entries {
             let value = entry.value.as_deref().unwrap_or_default();
             let is_throttle = THROTTLES.contains(&entry.name.as_str());
             if is_throttle && entry.source.is_dynamic() && !value.is_empty() {
-                wrong.push(format!(
+                problems.push(format!(
                     "a throttle was not removed: {resource}: {} = {value} ({})",
                     entry.name, entry.source
                 ));
             }
         }
     }
-    wrong
+    problems
 }
 
-/// Lists temporary topics of message probes that are older than 20 minutes.
-/// A younger one may be in use, or the next probe deletes it.
+/// Lists the temporary topics of message probes that are older than 20 minutes. A newer topic may
+/// still be in use, or is deleted by the next probe.
 fn leftover_probe_topics(state: &ClusterSnapshot) -> Vec<String> {
     let views = state.views.values();
     let names: BTreeSet<&str> = views
@@ -151,7 +153,7 @@ fn leftover_probe_topics(state: &ClusterSnapshot) -> Vec<String> {
         .collect()
 }
 
-/// Asks the cluster for a snapshot. A broker that does not answer is left out of its views.
+/// Takes a snapshot of the cluster. A broker that does not respond is left out of `views`.
 pub async fn take_snapshot(
     driver_request: DriverRequest<'_>,
     client: &KafkaClient,
@@ -183,7 +185,7 @@ pub async fn take_snapshot(
         .topics
         .iter()
         .map(|t| ConfigResource::Topic(t.name.clone()));
-    // Only brokers that answer: the others are reported separately.
+    // Describe only the brokers that responded: the others are reported separately.
     let answering = state.views.keys().map(|id| ConfigResource::Broker(*id));
     let all: Vec<ConfigResource> = topics.chain(answering).collect();
     state.configs = client.describe_configs(&all, &[]).await?;
@@ -199,20 +201,20 @@ pub async fn wait_until_healthy(
 ) -> std::result::Result<Duration, Vec<String>> {
     let start = Instant::now();
     loop {
-        let wrong = match take_snapshot(driver_request, client).await {
+        let problems = match take_snapshot(driver_request, client).await {
             Ok(state) => find_cluster_problems(&state),
             Err(error) => vec![format!("the cluster does not answer: {error}")],
         };
 
-        if wrong.is_empty() {
+        if problems.is_empty() {
             return Ok(start.elapsed());
         }
         if start.elapsed() >= within {
-            return Err(wrong
+            return Err(problems
                 .iter()
                 .map(|why| format!("not healthy: {why}"))
                 .collect());
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Each replica of a topic made the leader in turn, without moving any data.
+//! Makes each replica of a topic the leader in turn, without moving any data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,9 +9,9 @@ use tracing::debug;
 use crate::admin::{ClusterMetadata, KafkaClient, ReplicaMove};
 use crate::wire::{BrokerError, Result};
 
-/// How long to wait for another order of replicas, and for the elected leaders.
-const ELECTED: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(200);
+/// The timeout for reordering the replicas, and then again for electing the leaders.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The replicas of each partition of a topic, the preferred leader first.
 pub type ReplicasByPartition = BTreeMap<i32, Vec<i32>>;
@@ -46,10 +46,10 @@ pub async fn make_first_replicas_lead(
     topic: &str,
     wanted: &ReplicasByPartition,
 ) -> Result<BTreeMap<i32, i32>> {
-    let now = replicas_of_topic(client, topic).await?;
+    let current = replicas_of_topic(client, topic).await?;
     let moves: Vec<ReplicaMove> = wanted
         .iter()
-        .filter(|&(index, ids)| now.get(index) != Some(ids))
+        .filter(|&(index, ids)| current.get(index) != Some(ids))
         .map(|(index, ids)| ReplicaMove {
             topic: topic.to_owned(),
             partition: *index,
@@ -57,15 +57,15 @@ pub async fn make_first_replicas_lead(
         })
         .collect();
 
-    // A broker whose controller vanished silently waits for its answer, and answers no other
-    // request meanwhile.
+    // Retry: a broker whose controller has vanished silently waits for the controller's response,
+    // and serves no other request meanwhile.
     let describe_timeout = || format!("the order of the replicas of topic {topic} did not change");
     let request_moves = || async { client.alter_reassignments(&moves).await.map(Some) };
     client
-        .poll_until_found(ELECTED, describe_timeout, request_moves)
+        .poll_until_found(ELECTION_TIMEOUT, describe_timeout, request_moves)
         .await?;
 
-    let until = Instant::now() + ELECTED;
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
     loop {
         let all = BTreeMap::from([(topic.to_owned(), wanted.keys().copied().collect())]);
         let elected = client.elect_preferred_leaders(Some(&all)).await;
@@ -77,17 +77,17 @@ pub async fn make_first_replicas_lead(
             return Ok(leaders);
         }
 
-        if Instant::now() >= until {
+        if Instant::now() >= deadline {
             elected?;
             return Err(BrokerError::NotYet {
                 what: format!("the leaders of topic {topic} are not {wanted:?}"),
-                after: ELECTED,
+                after: ELECTION_TIMEOUT,
             });
         }
         if let Err(error) = elected {
             debug!(topic, %error, "repeating the election of the preferred leaders");
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

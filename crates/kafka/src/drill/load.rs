@@ -25,10 +25,10 @@ use crate::admin::{ClusterMetadata, KafkaClient, TopicMetadata};
 use crate::direct_access;
 use crate::members::{brokers_of, client_of_service};
 
-/// How many replicas a new topic gets at most if the user names no number.
-const COPIES: usize = 3;
-/// How long to wait for the concurrent consumer if it receives nothing new.
-const CATCH_UP: Duration = Duration::from_secs(15);
+/// The highest replication factor of a new drill topic if the user specifies none.
+const DEFAULT_REPLICATION_FACTOR: usize = 3;
+/// How long to wait for the concurrent consumer while it makes no progress.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Prepares a load, and creates its topic if that is missing.
 ///
@@ -51,10 +51,9 @@ pub async fn prepare_load(
     let topic = metadata.topic(&load.topic);
     let replicas = topic.and_then(TopicMetadata::replication_range);
     let partitions = topic.map_or(0, |topic| topic.partitions.len());
-    let least = replicas.map_or(1, |(least, _)| least);
-
-    let have = settings::effective_settings(&client, &load.topic).await?;
-    let unfit = settings::unsuitable_settings(&have, least);
+    let min_replicas = replicas.map_or(1, |(min, _)| min);
+    let actual = settings::effective_settings(&client, &load.topic).await?;
+    let unfit = settings::unsuitable_settings(&actual, min_replicas);
     if !unfit.is_empty() && !load.may_lose {
         let cause = format!(
             "topic {} can't be used for a drill: {}",
@@ -106,10 +105,10 @@ async fn create_topic(
     metadata: &ClusterMetadata,
     load: &LoadSpec,
 ) -> Result<(), Problem> {
-    let most = metadata.brokers.len().min(COPIES);
-    let copies = i16::try_from(most).unwrap_or(1);
-    let copies = load.replication.unwrap_or(copies);
-    let mut topic = settings::drill_topic(&load.topic, load.partitions, copies);
+    let default_factor = metadata.brokers.len().min(DEFAULT_REPLICATION_FACTOR);
+    let replication = i16::try_from(default_factor).unwrap_or(1);
+    let replication = load.replication.unwrap_or(replication);
+    let mut topic = settings::drill_topic(&load.topic, load.partitions, replication);
     if load.may_lose {
         topic.config.extend(settings::lossy_settings());
     }
@@ -140,7 +139,7 @@ impl PreparedLoad for KafkaLoad {
     }
 
     async fn run(self: Box<Self>, stop: StopSignal) -> Result<LoadSummary, Problem> {
-        // The client blocks in its calls, and the disk does.
+        // Both the client's calls and the writes to the record file block.
         let work = tokio::task::spawn_blocking(move || self.run_load(&stop));
         work.await.map_err(|error| {
             Problem::new(
@@ -158,9 +157,9 @@ impl KafkaLoad {
         let clock = LoadClock::start();
         let mut header = self.header;
         header.began = clock.now_ms();
-        let place = self.load.record.display().to_string();
+        let path = self.load.record.display().to_string();
         let file_problem =
-            |e: std::io::Error| Problem::new(ErrorCode::LocalFileFailed, format!("{place}: {e}"));
+            |e: std::io::Error| Problem::new(ErrorCode::LocalFileFailed, format!("{path}: {e}"));
         let file = record::create_record_file(&self.load.record, &header)
             .map_err(|e| file_problem(e).with_help("name a new file in an existing folder"))?;
 
@@ -179,12 +178,13 @@ impl KafkaLoad {
         let reader = ConcurrentReader::start(&shared, &entries);
         let produced = produce_messages(&shared, &self.load, &entries, stop);
         if produced.is_ok() {
-            // The record's own count would not do: its last entries may still wait for the disk.
+            // Don't use the record's own count of acknowledgements: its last entries may not be on
+            // disk yet.
             wait_for_reader(&counters, shared.acknowledged.load(Ordering::SeqCst));
         }
 
         reader.stop();
-        // Nobody waits for an entry that can't be written any more.
+        // A failed send can be ignored: the writer thread's error is reported below.
         let at = *produced.as_ref().unwrap_or(&clock.now_ms());
         let _ = entries.send(LoadRecordEntry::End { at });
         drop(entries);
@@ -213,31 +213,34 @@ impl KafkaLoad {
 
 /// The thread that reads a drill's topic while the producer writes to it.
 struct ConcurrentReader {
-    over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl ConcurrentReader {
     fn start(shared: &SharedLoadState, entries: &mpsc::Sender<LoadRecordEntry>) -> Self {
-        let over = Arc::new(AtomicBool::new(false));
+        let should_stop = Arc::new(AtomicBool::new(false));
         let thread = thread::spawn({
             let shared = shared.clone();
             let entries = entries.clone();
-            let over = Arc::clone(&over);
-            move || read_concurrently(&shared, &entries, &over)
+            let should_stop = Arc::clone(&should_stop);
+            move || read_concurrently(&shared, &entries, &should_stop)
         });
-        Self { over, thread }
+        Self {
+            should_stop,
+            thread,
+        }
     }
 
     fn stop(self) {
-        self.over.store(true, Ordering::SeqCst);
-        // What it saw is in the record; how it ended says nothing more.
+        self.should_stop.store(true, Ordering::SeqCst);
+        // The reader's results are in the record, so the thread's own result adds nothing.
         let _ = self.thread.join();
     }
 }
 
-/// Blocks until the reader has as many messages as were acknowledged, gets none for 15 s, or the
-/// record is broken.
+/// Blocks until the reader has as many messages as were acknowledged, makes no progress for 15 s,
+/// or writing the record has failed.
 fn wait_for_reader(counters: &LoadRecordCounters, acked: u64) {
     let mut seen = counters.read.load(Ordering::SeqCst);
     let mut seen_at = Instant::now();
@@ -249,7 +252,7 @@ fn wait_for_reader(counters: &LoadRecordCounters, acked: u64) {
         }
 
         let broken = counters.broken.load(Ordering::SeqCst);
-        if broken || read >= acked || seen_at.elapsed() >= CATCH_UP {
+        if broken || read >= acked || seen_at.elapsed() >= CATCH_UP_TIMEOUT {
             return;
         }
         thread::sleep(Duration::from_millis(50));

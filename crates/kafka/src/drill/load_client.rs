@@ -15,7 +15,7 @@ use sdtd_driver::drill::{LoadSpec, TopicPosition};
 
 use super::load_clock::LoadClock;
 
-/// How long one request may take, as in the Java client.
+/// The request timeout, the same as the Java client's default.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates producers and consumers that connect straight to the brokers, without SSH.
@@ -23,7 +23,8 @@ pub trait LoadClient: Send + Sync {
     /// Returns the client's name, as results show it.
     fn name(&self) -> &'static str;
 
-    /// Creates an idempotent producer with `acks=all`, which reports the fate of each message.
+    /// Creates an idempotent producer with `acks=all`, which sends a delivery report for each
+    /// message.
     fn create_producer(
         &self,
         load: &LoadSpec,
@@ -49,14 +50,14 @@ pub trait LoadProducer {
     fn finish(self: Box<Self>, timeout: Duration);
 }
 
-/// Why a producer did not take a message.
+/// Why a producer did not accept a message.
 #[derive(Debug)]
 pub enum SendError {
     /// The cluster has accepted nothing for so long that the producer's queue is full.
     QueueFull,
-    /// The producer has failed, and a new one must take its place.
+    /// The producer has failed, and must be replaced.
     ProducerFailed,
-    /// No producer would take it.
+    /// The message was rejected, and a new producer would reject it too.
     #[cfg(feature = "rdkafka")]
     Refused(String),
 }
@@ -66,43 +67,43 @@ pub trait LoadConsumer {
     /// Waits for the next message for at most `timeout`.
     fn poll(&mut self, timeout: Duration) -> Option<Result<ReceivedMessage, PollError>>;
 
-    /// Asks the leader of a partition for the offsets of its stored messages.
+    /// Fetches a partition's start and end offsets from its leader.
     fn fetch_offsets(&self, partition: i32, timeout: Duration) -> Result<Range<i64>, String>;
 }
 
 /// A message that a consumer has read.
 #[derive(Debug)]
 pub struct ReceivedMessage {
-    /// Where it is stored.
+    /// The message's partition and offset.
     pub position: TopicPosition,
-    /// Its value.
+    /// The message's value.
     pub payload: Vec<u8>,
 }
 
-/// Why a consumer has no message.
+/// An error from polling a consumer.
 #[derive(Debug)]
 pub enum PollError {
-    /// The consumer goes on by itself, as after a broken connection or a change of leaders.
+    /// The consumer recovers by itself, as after a broken connection or a leader change.
     Temporary(String),
-    /// The consumer can't go on, for example because its offset does not exist.
+    /// The consumer can't continue, for example because its offset is out of range.
     Fatal(String),
 }
 
-/// A message whose fate is not known yet.
+/// A message without a delivery report yet.
 #[derive(Debug, Clone, Copy)]
 pub struct PendingMessage {
-    /// The partition that it is for.
+    /// The partition to which the message is sent.
     pub partition: i32,
-    /// Its number in the load.
+    /// The message's sequence number in the load.
     pub sequence: u64,
-    /// When it was queued, in milliseconds since 1970.
+    /// When the message was queued, in Unix milliseconds.
     pub sent_ms: u64,
 }
 
-/// Passes the fate of each message to the writer of the load's record.
+/// Passes each delivery report to the thread that writes the load's record file.
 #[derive(Clone)]
 pub struct DeliveryReporter {
-    /// The writer's input.
+    /// The channel to the writer thread.
     pub entries: Sender<LoadRecordEntry>,
     /// The clock for all recorded times.
     pub clock: LoadClock,
@@ -111,7 +112,7 @@ pub struct DeliveryReporter {
 }
 
 impl DeliveryReporter {
-    /// Records an acknowledgement. `offset` is negative if the broker did not name one.
+    /// Records an acknowledgement. `offset` is negative if the broker did not return one.
     pub fn report_acknowledged(&self, message: PendingMessage, offset: i64) {
         self.acknowledged.fetch_add(1, Ordering::SeqCst);
         self.record(LoadRecordEntry::Ack {
@@ -135,7 +136,7 @@ impl DeliveryReporter {
     }
 
     fn record(&self, entry: LoadRecordEntry) {
-        // The writer ends last; if it has, the record is broken and the load ends.
+        // The writer thread only exits early after a write error, which also ends the load.
         let _ = self.entries.send(entry);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-/// A clock that starts at the machine's time and is not affected if that is changed later.
+/// A monotonic clock that starts at the system time, and ignores later changes to it.
 #[derive(Debug, Clone, Copy)]
 pub struct LoadClock {
     began: Instant,

@@ -1,4 +1,4 @@
-//! The load test that drills ask for.
+//! Implements [`LoadTest`], the capability that fault drills use.
 
 use async_trait::async_trait;
 

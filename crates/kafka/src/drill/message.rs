@@ -1,12 +1,12 @@
-//! A drill's messages: each says which run made it, for which partition, and its number; the rest
-//! follows from these.
+//! A drill's messages. Each contains its run ID, partition and sequence number, from which the rest
+//! of the payload is derived.
 
 use sdtd_model::digest::sha256_hex;
 
 /// The first word of every message.
-const WORD: &str = "sdtd-drill";
+const MESSAGE_PREFIX: &str = "sdtd-drill";
 
-/// What a message in a drill's topic turns out to be.
+/// The classification of a message that was read from a drill's topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoredMessage {
     /// An intact message of this load, with its sequence number.
@@ -21,12 +21,12 @@ pub enum StoredMessage {
 /// `size` bytes.
 #[must_use]
 pub fn message_payload(run: &str, partition: i32, sequence: u64, size: usize) -> String {
-    let head = format!("{WORD} {run} {partition} {sequence}");
-    let sum = sha256_hex(&head);
-    let mut text = format!("{head} {sum} ");
-    // Not the same byte all over: what is torn or shifted is seen.
+    let head = format!("{MESSAGE_PREFIX} {run} {partition} {sequence}");
+    let checksum = sha256_hex(&head);
+    let mut text = format!("{head} {checksum} ");
+    // Pad with the checksum, so that truncation or a shift is detected.
     while text.len() < size {
-        text.push_str(&sum[..sum.len().min(size - text.len())]);
+        text.push_str(&checksum[..checksum.len().min(size - text.len())]);
     }
     text
 }
@@ -47,19 +47,21 @@ pub fn identify_message(bytes: &[u8], run: &str, partition: i32, size: usize) ->
 
     let mut fields = text.split(' ');
     let head = (fields.next(), fields.next(), fields.next(), fields.next());
-    let (Some(WORD), Some(of), Some(index), Some(number)) = head else {
+    let (Some(MESSAGE_PREFIX), Some(message_run), Some(index), Some(number)) = head else {
         return StoredMessage::Foreign;
     };
     let Ok(sequence) = number.parse() else {
         return StoredMessage::Foreign;
     };
 
-    // Another run may have had another size; its messages are as long as they are.
-    let size = if of == run { size } else { text.len() };
-    if index != partition.to_string() || message_payload(of, partition, sequence, size) != text {
+    // Another run may have used another size, so expect the message's actual length.
+    let size = if message_run == run { size } else { text.len() };
+    if index != partition.to_string()
+        || message_payload(message_run, partition, sequence, size) != text
+    {
         return StoredMessage::Foreign;
     }
-    if of == run {
+    if message_run == run {
         StoredMessage::Ours(sequence)
     } else {
         StoredMessage::OtherRun

@@ -1,5 +1,5 @@
-//! The measuring half of drills: a load whose every acknowledgement is kept, and the verdict on it
-//! afterwards.
+//! The measuring half of fault drills: a load that records every acknowledgement, and the check for
+//! lost messages afterwards.
 //!
 //! ```text
 //! load:   producer and concurrent reader ─▶ record (a file)

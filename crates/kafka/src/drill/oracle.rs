@@ -1,7 +1,8 @@
-//! The verdict on a load, from its record and from what stands in the topic afterwards. Pure.
+//! Computes the verdict on a load from its record and from the topic's final contents. Pure.
 //!
-//! The acknowledged messages are compared with fresh readings from offset 0, one under each replica
-//! as the leader. What the concurrent reader saw would not do: it would hide what is cut off later.
+//! The acknowledged messages are compared with fresh reads from offset 0, one with each replica as
+//! the leader. The concurrent reader's results are not enough: they would hide a later log
+//! truncation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use sdtd_driver::drill::{
 use super::message::StoredMessage;
 
 /// How many positions are listed in one line.
-const NAMED: usize = 5;
+const MAX_LISTED_POSITIONS: usize = 5;
 
 /// The result of reading the whole topic once.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,21 +38,21 @@ impl TopicReadResult {
     #[must_use]
     pub fn duplicates(&self) -> Vec<(TopicPosition, TopicPosition)> {
         let mut seen = BTreeMap::new();
-        let mut twice = Vec::new();
-        for (place, found) in &self.found {
+        let mut duplicates = Vec::new();
+        for (position, found) in &self.found {
             if let StoredMessage::Ours(sequence) = found {
                 match seen.get(sequence) {
-                    Some(first) => twice.push((*first, *place)),
-                    None => _ = seen.insert(*sequence, *place),
+                    Some(first) => duplicates.push((*first, *position)),
+                    None => _ = seen.insert(*sequence, *position),
                 }
             }
         }
-        twice
+        duplicates
     }
 
     /// Whether two equal messages have different producer IDs or epochs, so that the broker can't
-    /// detect the duplicate. librdkafka sends a message again like this if it could not find out
-    /// whether the first one was stored (KIP-98, KIP-360,
+    /// detect the duplicate. librdkafka resends a message this way if it could not determine
+    /// whether the original was stored (KIP-98, KIP-360,
     /// <https://github.com/confluentinc/librdkafka/issues/4953>).
     fn is_resent_by_client(&self, first: &TopicPosition, again: &TopicPosition) -> bool {
         match (self.writers.get(first), self.writers.get(again)) {
@@ -67,11 +68,11 @@ impl TopicReadResult {
 pub struct MessageWriter {
     /// The producer's id.
     pub id: i64,
-    /// Its epoch.
+    /// The producer's epoch.
     pub epoch: i16,
 }
 
-/// Everything from which a load is judged.
+/// The inputs from which the verdict on a load is computed.
 #[derive(Debug, Clone)]
 pub struct LoadEvidence<'a> {
     /// The record of the load.
@@ -88,8 +89,8 @@ pub struct LoadEvidence<'a> {
     pub stalls: bool,
 }
 
-/// Judges a load: whether messages were lost or duplicated, and whether there were enough to prove
-/// it. The cluster's health is not looked at.
+/// Judges a load: whether messages were lost or duplicated, and whether enough were acknowledged
+/// for the result to be meaningful. The cluster's health is not checked here.
 #[must_use]
 pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
     let record = evidence.record;
@@ -112,17 +113,17 @@ pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
         ..LoadVerdict::default()
     };
 
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (number, round) in (1..).zip(&verdict.rounds) {
-        wrong.extend(problems_of_pass(number, round));
+        problems.extend(problems_of_pass(number, round));
     }
-    wrong.extend(replicas_not_read(evidence));
-    wrong.extend(phases_without_proof(evidence, &verdict.phases));
-    wrong.extend(problems_of_reader(&verdict.reader));
-    wrong.extend(positions_taken_twice(&acks));
+    problems.extend(replicas_not_read(evidence));
+    problems.extend(phases_without_proof(evidence, &verdict.phases));
+    problems.extend(problems_of_reader(&verdict.reader));
+    problems.extend(duplicate_ack_positions(&acks));
 
-    verdict.good = wrong.is_empty();
-    verdict.wrong = wrong;
+    verdict.good = problems.is_empty();
+    verdict.wrong = problems;
     verdict
 }
 
@@ -134,7 +135,7 @@ pub fn acknowledged_ends(record: &LoadRecord) -> BTreeMap<i32, i64> {
         .into_iter()
         .filter(|(position, _)| has_known_offset(*position))
     {
-        // Sorted: the last of a partition stays.
+        // The set is sorted, so each partition's highest offset is inserted last.
         ends.insert(place.partition, place.offset.saturating_add(1));
     }
     ends
@@ -154,8 +155,8 @@ fn acknowledged_messages(record: &LoadRecord) -> AcknowledgedMessages {
         .collect()
 }
 
-/// Whether the broker reported the offset of an acknowledged message. If a message was sent again
-/// after its answer was lost, the broker may only confirm that it has it
+/// Whether the broker reported the offset of an acknowledged message. If a message is retried after
+/// its response was lost, the broker may only confirm that it has the message
 /// (`DUPLICATE_SEQUENCE_NUMBER`); librdkafka then reports a negative offset.
 fn has_known_offset(position: TopicPosition) -> bool {
     position.offset >= 0
@@ -175,8 +176,8 @@ fn fill_in_unknown_offsets(
     }
 
     let mut places: BTreeMap<(i32, u64), TopicPosition> = BTreeMap::new();
-    for (at, what) in readings.iter().flat_map(|reading| &reading.found) {
-        if let StoredMessage::Ours(sequence) = what {
+    for (at, message) in readings.iter().flat_map(|reading| &reading.found) {
+        if let StoredMessage::Ours(sequence) = message {
             places.entry((at.partition, *sequence)).or_insert(*at);
         }
     }
@@ -231,7 +232,7 @@ fn summarize_pass(reading: &TopicReadResult, acknowledged: &AcknowledgedMessages
 }
 
 fn problems_of_pass(number: u64, round: &ReadPass) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (what, places) in [
         ("acknowledged messages are lost", &round.lost),
         (
@@ -243,25 +244,25 @@ fn problems_of_pass(number: u64, round: &ReadPass) -> Vec<String> {
         if !places.is_empty() {
             let count = places.len();
             let listed = list_positions(places);
-            wrong.push(format!("reading {number}: {count} {what}: {listed}"));
+            problems.push(format!("reading {number}: {count} {what}: {listed}"));
         }
     }
 
     if round.foreign > 0 {
         let foreign = round.foreign;
-        wrong.push(format!(
+        problems.push(format!(
             "reading {number}: {foreign} messages are damaged or do not belong to the drill"
         ));
     }
     let trouble = round.trouble.iter();
-    wrong.extend(trouble.map(|why| format!("reading {number}: {why}")));
-    wrong
+    problems.extend(trouble.map(|why| format!("reading {number}: {why}")));
+    problems
 }
 
 /// Lists the partitions that do not exist, or were not read with each of their replicas as the
 /// leader.
 fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for index in 0..evidence.record.header.partitions {
         let replicas = evidence.replicas.get(&index);
         let led: BTreeSet<i32> = evidence
@@ -272,7 +273,7 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
             .collect();
         let holders = replicas.map_or(&[][..], Vec::as_slice);
         if holders.is_empty() {
-            wrong.push(format!("partition {index} does not exist"));
+            problems.push(format!("partition {index} does not exist"));
         }
 
         let missed: Vec<String> = holders
@@ -282,18 +283,18 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
             .collect();
         if !missed.is_empty() {
             let missed = missed.join(", ");
-            wrong.push(format!(
+            problems.push(format!(
                 "partition {index} was not read with broker {missed} as its leader"
             ));
         }
     }
-    wrong
+    problems
 }
 
 /// Lists phases with too few acknowledged messages or none read; skips the fault's phase if a stall
 /// is expected.
 fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for phase in phases {
         if evidence.stalls && phase.name == DURING {
             continue;
@@ -305,15 +306,15 @@ fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Ve
         } = phase;
         let wanted = evidence.least;
         if *least < wanted {
-            wrong.push(format!(
+            problems.push(format!(
                 "{name}: a partition acknowledged only {least} messages; the check needs {wanted}"
             ));
         }
         if phase.read == 0 && wanted > 0 {
-            wrong.push(format!("{name}: the consumer read nothing"));
+            problems.push(format!("{name}: the consumer read nothing"));
         }
     }
-    wrong
+    problems
 }
 
 const BEFORE: &str = "before";
@@ -391,7 +392,7 @@ fn count_unacknowledged(
     last: Option<&TopicReadResult>,
     acknowledged: &AcknowledgedMessages,
 ) -> UnacknowledgedMessages {
-    let there: BTreeSet<u64> = last
+    let stored: BTreeSet<u64> = last
         .into_iter()
         .flat_map(|reading| reading.found.values())
         .filter_map(|found| match found {
@@ -400,32 +401,32 @@ fn count_unacknowledged(
         })
         .collect();
 
-    let mut sum = UnacknowledgedMessages::default();
+    let mut counts = UnacknowledgedMessages::default();
     let mut known: BTreeSet<u64> = acknowledged.iter().map(|(_, s)| *s).collect();
     for entry in &record.entries {
         let LoadRecordEntry::Unsure { s, why, .. } = entry else {
             continue;
         };
         known.insert(*s);
-        *sum.causes.entry(why.clone()).or_default() += 1;
-        if there.contains(s) {
-            sum.present += 1;
+        *counts.causes.entry(why.clone()).or_default() += 1;
+        if stored.contains(s) {
+            counts.present += 1;
         } else {
-            sum.absent += 1;
+            counts.absent += 1;
         }
     }
-    sum.unrecorded = to_u64(there.difference(&known).count());
-    sum
+    counts.unrecorded = to_u64(stored.difference(&known).count());
+    counts
 }
 
-/// Finds acknowledged messages that the concurrent reader skipped, and received ones now gone;
-/// counts its restarts.
+/// Finds acknowledged messages that the concurrent reader skipped, and messages that it received
+/// but that have since disappeared. Also counts the reader's restarts.
 fn judge_concurrent_reader(
     record: &LoadRecord,
     last: Option<&TopicReadResult>,
     acknowledged: &AcknowledgedMessages,
 ) -> ConcurrentReadResult {
-    let mut sum = ConcurrentReadResult::default();
+    let mut result = ConcurrentReadResult::default();
     let mut seen: BTreeMap<TopicPosition, u64> = BTreeMap::new();
     let mut furthest: BTreeMap<i32, i64> = BTreeMap::new();
     for entry in &record.entries {
@@ -437,58 +438,58 @@ fn judge_concurrent_reader(
                     seen.insert(topic_position(p, o), s);
                 }
             }
-            LoadRecordEntry::Reset { .. } => sum.resets += 1,
+            LoadRecordEntry::Reset { .. } => result.resets += 1,
             _ => {}
         }
     }
 
-    sum.seen = to_u64(seen.len());
+    result.seen = to_u64(seen.len());
 
     for (at, sequence) in acknowledged {
         let was_passed = furthest
             .get(&at.partition)
             .is_some_and(|reach| at.offset <= *reach);
         if was_passed && seen.get(at) != Some(sequence) {
-            sum.skipped.push(*at);
+            result.skipped.push(*at);
         }
     }
 
-    // An incomplete reading can't tell that a message is gone.
+    // An incomplete read can't prove that a message is gone.
     if let Some(last) = last.filter(|reading| reading.trouble.is_empty()) {
         for (at, sequence) in &seen {
             if last.found.get(at) != Some(&StoredMessage::Ours(*sequence)) {
-                sum.changed.push(*at);
+                result.changed.push(*at);
             }
         }
     }
-    sum
+    result
 }
 
 /// Describes the messages that the concurrent reader missed, and those it received that are no
 /// longer there.
 fn problems_of_reader(reader: &ConcurrentReadResult) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     let ConcurrentReadResult {
         skipped, changed, ..
     } = reader;
     if !skipped.is_empty() {
         let count = skipped.len();
-        wrong.push(format!(
+        problems.push(format!(
             "the consumer did not get {count} acknowledged messages: {}",
             list_positions(skipped)
         ));
     }
     if !changed.is_empty() {
         let count = changed.len();
-        wrong.push(format!(
+        problems.push(format!(
             "the consumer read {count} messages that no longer exist: {}",
             list_positions(changed)
         ));
     }
-    wrong
+    problems
 }
 
-fn positions_taken_twice(acknowledged: &AcknowledgedMessages) -> Option<String> {
+fn duplicate_ack_positions(acknowledged: &AcknowledgedMessages) -> Option<String> {
     let places: Vec<TopicPosition> = acknowledged.iter().map(|(at, _)| *at).collect();
     let twice: Vec<TopicPosition> = places
         .windows(2)
@@ -508,7 +509,7 @@ fn positions_taken_twice(acknowledged: &AcknowledgedMessages) -> Option<String> 
 /// Joins the first five positions: `2-117` is offset 117 of partition 2, `2-?` has an unknown
 /// offset.
 fn list_positions(places: &[TopicPosition]) -> String {
-    let first = places.iter().take(NAMED);
+    let first = places.iter().take(MAX_LISTED_POSITIONS);
     let mut text = first
         .map(|p| match p.offset {
             0.. => format!("{}-{}", p.partition, p.offset),
@@ -516,7 +517,7 @@ fn list_positions(places: &[TopicPosition]) -> String {
         })
         .collect::<Vec<_>>()
         .join(", ");
-    if places.len() > NAMED {
+    if places.len() > MAX_LISTED_POSITIONS {
         text.push_str(" …");
     }
     text

@@ -1,6 +1,6 @@
 //! sdtd's own producer and consumer ([`crate::messaging`]) as the client of a drill.
 //!
-//! Builds without librdkafka use it. All builds compile and test it.
+//! Builds without librdkafka use this client. All builds compile and test it.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -38,7 +38,7 @@ use crate::messaging::client::MessagingClient;
 use crate::messaging::consumer::{MissingOffset, consume_topic};
 use crate::messaging::producer::TopicProducer;
 
-/// How many messages may wait for the producer, as in librdkafka.
+/// The capacity of the producer's queue in messages, the same as librdkafka's default.
 const QUEUE_LENGTH: usize = 100_000;
 
 /// sdtd's own client, with direct connections to the brokers.
@@ -58,11 +58,11 @@ impl OwnClient {
 
     /// Creates a client for the request's brokers, with TLS if their port needs it.
     ///
-    /// The request's own dialer will not do: it goes through SSH, which a fault may break, and
+    /// The request's own dialer can't be used: it goes through SSH, which a fault may break, and
     /// which is closed before a load begins.
     pub fn for_service(request: DriverRequest<'_>) -> Self {
         let has_tls = brokers_of(request).any(|broker| broker.tls_ports.contains_key(CLIENT));
-        // If sdtd has no certificate, the request's dialer has already said why.
+        // If sdtd has no certificate, the request's dialer has already reported the cause.
         let identity = request.credentials.identity().unwrap_or_default();
 
         let dialer: Arc<dyn Dialer> = match identity {
@@ -153,9 +153,9 @@ impl LoadClient for OwnClient {
     }
 }
 
-/// The messages that a producer has taken and not reported yet.
+/// The messages that a producer has accepted and that have no delivery report yet.
 struct Deliveries {
-    /// By key, which is unique in a load.
+    /// The pending messages by their key, which is unique within a load.
     pending: Mutex<BTreeMap<Bytes, PendingMessage>>,
     reporter: DeliveryReporter,
 }
@@ -167,11 +167,11 @@ impl Deliveries {
 
     fn acknowledge(&self, batch: &[QueuedMessage], first_offset: Option<i64>) {
         let mut pending = self.lock_pending();
-        for (place, queued) in (0..).zip(batch) {
+        for (index, queued) in (0..).zip(batch) {
             if let Some(key) = &queued.content.key
                 && let Some(message) = pending.remove(key)
             {
-                let offset = first_offset.map_or(-1, |first| first + place);
+                let offset = first_offset.map_or(-1, |first| first + index);
                 self.reporter.report_acknowledged(message, offset);
             }
         }
@@ -223,7 +223,7 @@ impl LoadProducer for OwnProducer {
             },
         };
 
-        // The lock comes first, so that the task can't report the message before it is noted.
+        // Lock before sending, so that the task can't report the message before it is in `pending`.
         let mut pending = self.deliveries.lock_pending();
         match self.queue.try_send(vec![queued]) {
             Ok(()) => {
@@ -303,7 +303,7 @@ async fn ask_leader_for_offsets(
     Ok(ranges.remove(partition))
 }
 
-/// Passes what the consumer reads to [`OwnConsumer::poll`].
+/// Passes consumed messages to [`OwnConsumer::poll`].
 ///
 /// Sending can't fail, since the receiver lives as long as the consumer.
 struct ChannelSink(mpsc::UnboundedSender<Result<ReceivedMessage, PollError>>);

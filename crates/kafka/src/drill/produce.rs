@@ -16,11 +16,12 @@ use super::shared_load_state::SharedLoadState;
 
 /// The pause between two checks whether messages are due.
 const TICK: Duration = Duration::from_millis(5);
-/// How many milliseconds' worth of messages is sent at most to catch up after a delay. The rest is
-/// skipped.
-const LATE: u64 = 1000;
-/// The pause before a failed producer is replaced, so that a lasting refusal is no busy loop.
-const RESTART_PAUSE: Duration = Duration::from_millis(200);
+/// The largest backlog, in milliseconds' worth of messages, that is sent to catch up after a delay.
+/// The rest is skipped.
+const MAX_BACKLOG_MS: u64 = 1000;
+/// The backoff before a failed producer is replaced, so that a persistent error causes no busy
+/// loop.
+const RESTART_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Sends messages at a steady rate until the load ends, and waits for their delivery reports.
 /// Returns when it stopped sending, in milliseconds since 1970.
@@ -56,17 +57,17 @@ pub fn produce_messages(
 
         let due = since.saturating_mul(rate) / 1000;
         let late = due.saturating_sub(skipped + sent);
-        skipped += late.saturating_sub(rate.saturating_mul(LATE) / 1000);
+        skipped += late.saturating_sub(rate.saturating_mul(MAX_BACKLOG_MS) / 1000);
         while sent + skipped < due {
             match send_message(producer.as_mut(), shared, sent) {
                 Ok(()) => sent += 1,
-                // What is not sent is not missed.
+                // A message that was never queued can't count as lost.
                 Err(SendError::QueueFull) => break,
-                // As an application would, the load goes on with a new producer.
+                // Continue with a new producer, as an application would.
                 Err(SendError::ProducerFailed) => {
                     debug!("the producer of the load has failed; creating a new one");
 
-                    std::thread::sleep(RESTART_PAUSE);
+                    std::thread::sleep(RESTART_BACKOFF);
                     producer = shared.client.create_producer(load, reporter.clone())?;
                     break;
                 }

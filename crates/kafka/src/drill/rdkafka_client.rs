@@ -1,7 +1,7 @@
 //! librdkafka as the client of a drill.
 //!
-//! It shares no code with sdtd, and is what many users' programs run. That makes it an independent
-//! witness, so drills use it wherever it is built in.
+//! librdkafka shares no code with sdtd, and many users' programs run it. That makes it an
+//! independent check, so drills use it wherever it is built in.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -83,12 +83,13 @@ impl LoadClient for RdkafkaClient {
             .clone()
             .set("acks", "all")
             .set("enable.idempotence", "true")
-            // With more, librdkafka may write a message twice where leaders change: requests that
-            // are sent again overtake each other, and it starts again under another epoch
+            // With more requests in flight, librdkafka may write a message twice during a leader
+            // change: retried requests get reordered, and it starts over with a new producer epoch
             // (https://github.com/confluentinc/librdkafka/issues/4953).
             .set("max.in.flight.requests.per.connection", "1")
             // librdkafka busy-waits on a whole core while five messages of a partition are in
-            // flight, which lasts as long as a broker is silent. Small batches keep it below that.
+            // flight, which lasts as long as a broker is unresponsive. Small batches keep the count
+            // below five.
             .set("batch.num.messages", (load.rate / 100).max(4).to_string())
             .set("message.timeout.ms", load.timeout.as_millis().to_string())
             .set("linger.ms", "5")
@@ -137,7 +138,7 @@ impl LoadProducer for RdkafkaProducer {
     }
 
     fn finish(self: Box<Self>, timeout: Duration) {
-        // Each message is given up by itself when its time is over.
+        // librdkafka fails each message by itself after `message.timeout.ms`.
         if let Err(error) = self.producer.flush(timeout) {
             debug!(%error, "librdkafka has not reported all messages");
         }
@@ -151,7 +152,7 @@ impl ClientContext for DeliveryContext {
     /// Discards librdkafka's log messages, which would go to standard error.
     fn log(&self, _: RDKafkaLogLevel, _: &str, _: &str) {}
 
-    /// The errors that matter for the verdict are in the record.
+    /// Only logs the error: the errors that matter for the verdict are in the load's record.
     fn error(&self, error: KafkaError, reason: &str) {
         debug!(%error, reason, "librdkafka's producer reports an error");
     }

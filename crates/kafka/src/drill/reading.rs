@@ -17,37 +17,39 @@ use super::message::{self, StoredMessage};
 use super::oracle::TopicReadResult;
 use super::shared_load_state::SharedLoadState;
 
-const POLL: Duration = Duration::from_millis(200);
-/// How long one request for a partition's end offset may take.
-const ENDS: Duration = Duration::from_secs(10);
-/// How long such requests are repeated while the partition's leader changes.
-const LED: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The timeout of one request for a partition's end offset.
+const LIST_OFFSETS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request for an end offset is retried while the partition's leader changes.
+const LEADER_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the next message before the rest of the partition counts as unreadable.
-const STUCK: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for acknowledged messages beyond the end that the partition reported.
-const LATE: Duration = Duration::from_secs(10);
+const LATE_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait before starting a failed consumer again.
-const AGAIN: Duration = Duration::from_secs(1);
+const RESTART_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Reads the topic until `over` is set, and records all messages but those of other loads. Starts
-/// again after errors.
+/// Reads the topic until `should_stop` is set, and records all messages but those of other loads.
+/// Restarts the consumer after errors.
 pub fn read_concurrently(
     shared: &SharedLoadState,
     entries: &Sender<LoadRecordEntry>,
-    over: &AtomicBool,
+    should_stop: &AtomicBool,
 ) {
     let header = &shared.header;
     let mut next: BTreeMap<i32, i64> = BTreeMap::new();
-    while !over.load(Ordering::SeqCst) {
+    while !should_stop.load(Ordering::SeqCst) {
         // A failed consumer is replaced by one that continues at the same offsets.
         let why = match shared.client.create_consumer(header, &next) {
-            Ok(mut consumer) => follow_topic(consumer.as_mut(), shared, entries, over, &mut next),
+            Ok(mut consumer) => {
+                follow_topic(consumer.as_mut(), shared, entries, should_stop, &mut next)
+            }
             Err(why) => Some(why),
         };
         if let Some(why) = why {
             let at = shared.clock.now_ms();
             let _ = entries.send(LoadRecordEntry::Reset { at, why });
-            std::thread::sleep(AGAIN);
+            std::thread::sleep(RESTART_BACKOFF);
         }
     }
 }
@@ -63,7 +65,7 @@ fn follow_topic(
 ) -> Option<String> {
     let header = &shared.header;
     while !should_stop.load(Ordering::SeqCst) {
-        let message = match consumer.poll(POLL) {
+        let message = match consumer.poll(POLL_INTERVAL) {
             Some(Ok(message)) => message,
             Some(Err(PollError::Fatal(why))) => return Some(why),
             Some(Err(PollError::Temporary(why))) => {
@@ -91,8 +93,8 @@ fn follow_topic(
 
 /// Reads the whole topic from offset 0. Failures are noted in the result.
 ///
-/// It waits for the offsets in `known` even if a partition reports an earlier end. A broker that
-/// has just become the leader does so until it knows how much is committed.
+/// Waits for the offsets in `known` even if a partition reports an earlier end. A newly elected
+/// leader reports an earlier end until its high watermark has caught up.
 pub fn read_from_beginning(
     client: &dyn LoadClient,
     header: &LoadRecordHeader,
@@ -130,9 +132,10 @@ pub fn read_from_beginning(
 /// Returns the end offset of a partition; fails if it does not begin at offset 0. Retries for up to
 /// 30 s.
 fn partition_end(consumer: &dyn LoadConsumer, index: i32) -> Result<i64, String> {
-    let mut retry = Retry::new("fetch the end of a partition", POLL).within(LED);
+    let mut retry =
+        Retry::new("fetch the end of a partition", POLL_INTERVAL).within(LEADER_CHANGE_TIMEOUT);
     loop {
-        match consumer.fetch_offsets(index, ENDS) {
+        match consumer.fetch_offsets(index, LIST_OFFSETS_TIMEOUT) {
             Ok(Range { start: 0, end }) => return Ok(end),
             Ok(Range { start, .. }) => {
                 return Err(format!("begins at offset {start}: messages were deleted"));
@@ -146,8 +149,8 @@ fn partition_end(consumer: &dyn LoadConsumer, index: i32) -> Result<i64, String>
     }
 }
 
-/// Reads messages into `reading` until every partition ends or nothing arrives for a while; notes
-/// those cut short.
+/// Reads messages into `reading` until every partition's end is reached or nothing arrives for a
+/// while. Partitions that were not read to their end are marked as unread.
 fn read_until_ends(
     consumer: &mut dyn LoadConsumer,
     header: &LoadRecordHeader,
@@ -167,12 +170,16 @@ fn read_until_ends(
         let all_there = open
             .iter()
             .all(|(index, next)| *next >= offset_of(reported_ends, index));
-        let patience = if all_there { LATE } else { STUCK };
-        if open.is_empty() || last.elapsed() >= patience {
+        let timeout = if all_there {
+            LATE_MESSAGE_TIMEOUT
+        } else {
+            STALL_TIMEOUT
+        };
+        if open.is_empty() || last.elapsed() >= timeout {
             break;
         }
 
-        let message = match consumer.poll(POLL) {
+        let message = match consumer.poll(POLL_INTERVAL) {
             Some(Ok(message)) => message,
             Some(Err(PollError::Temporary(why))) => {
                 trouble = format!(": {why}");
@@ -187,8 +194,9 @@ fn read_until_ends(
 
         last = Instant::now();
         let TopicPosition { partition, offset } = message.position;
-        let what = message::identify_message(&message.payload, &header.run, partition, header.size);
-        reading.found.insert(message.position, what);
+        let identified =
+            message::identify_message(&message.payload, &header.run, partition, header.size);
+        reading.found.insert(message.position, identified);
         if let Some(next) = open.get_mut(&partition) {
             *next = offset + 1;
         }

@@ -1,5 +1,5 @@
-//! The settings of a drill's topic: without them a lost message would prove nothing, or nothing
-//! could be lost.
+//! The configs of a drill's topic. They rule out legitimate message loss, so that a lost message
+//! proves a fault. The lossy variant provokes a loss instead.
 
 use std::collections::BTreeMap;
 
@@ -63,16 +63,16 @@ pub async fn effective_settings(
 /// Describes each topic setting that is missing or differs from a drill's needs; a higher min ISR
 /// is fine.
 #[must_use]
-pub fn unsuitable_settings(have: &BTreeMap<String, String>, replication: usize) -> Vec<String> {
-    let mut wrong = Vec::new();
+pub fn unsuitable_settings(actual: &BTreeMap<String, String>, replication: usize) -> Vec<String> {
+    let mut problems = Vec::new();
     for (key, wanted) in required_settings(replication) {
-        match have.get(&key) {
+        match actual.get(&key) {
             Some(value) if is_acceptable(&key, value, &wanted) => {}
-            Some(value) => wrong.push(format!("{key} is {value} on the topic, not {wanted}")),
-            None => wrong.push(format!("the broker does not report the topic's {key}")),
+            Some(value) => problems.push(format!("{key} is {value} on the topic, not {wanted}")),
+            None => problems.push(format!("the broker does not report the topic's {key}")),
         }
     }
-    wrong
+    problems
 }
 
 fn is_acceptable(key: &str, value: &str, wanted: &str) -> bool {

@@ -1,4 +1,4 @@
-//! What the producer, the reader and the writer of a load's record share.
+//! The state that the threads of a load share.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -8,7 +8,7 @@ use sdtd_driver::drill::record::{LoadRecordCounters, LoadRecordHeader};
 use super::load_client::LoadClient;
 use super::load_clock::LoadClock;
 
-/// What the producer and the concurrent reader of a load share.
+/// The state that the producer and the concurrent reader of a load share.
 #[derive(Clone)]
 pub struct SharedLoadState {
     /// The client that writes and reads.

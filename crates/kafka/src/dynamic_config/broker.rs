@@ -9,8 +9,7 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsResource
 use tracing::debug;
 
 use sdtd_driver::DriverRequest;
-use sdtd_plan_model::InstanceView;
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::{DynamicConfig, DynamicConfigDrift, InstanceView};
 
 use super::judge::{BrokerSetting, SettingAlteration, decide_changes};
 use crate::admin::{AlterMode, ConfigAlteration, ConfigResource, ConfigSource, KafkaClient};
@@ -19,7 +18,7 @@ use crate::topics::is_same_value;
 use crate::wire::{BrokerError, BrokerRefusal, Result, check_refusals, to_str_bytes};
 
 /// How long to wait until a broker uses a changed setting, which it learns from the cluster.
-const SHOWS: Duration = Duration::from_secs(30);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of a broker, by key.
 type BrokerSettings = BTreeMap<String, BrokerSetting>;
@@ -37,8 +36,8 @@ impl SingleBrokerClient {
         Some(Self { client, id })
     }
 
-    /// Fetches all settings of the broker, each with its values from all sources.
-    /// They are not asked for by name, since Kafka 2.7.0 returns nothing if several are named.
+    /// Fetches all settings of the broker, each with its values from all sources. The request names
+    /// no keys, since Kafka 2.7.0 returns nothing if it names several.
     async fn fetch_settings(&self) -> Result<BrokerSettings> {
         let broker = DescribeConfigsResource::default()
             .with_resource_type(4)
@@ -47,9 +46,9 @@ impl SingleBrokerClient {
         let request = DescribeConfigsRequest::default()
             .with_resources(vec![broker])
             .with_include_synonyms(true);
-        let answer = self.client.send_to_any(&request).await?;
+        let response = self.client.send_to_any(&request).await?;
 
-        check_refusals(answer.results.iter().map(|r| {
+        check_refusals(response.results.iter().map(|r| {
             BrokerRefusal::from_code(
                 format!("broker {}", self.id),
                 r.error_code,
@@ -57,7 +56,7 @@ impl SingleBrokerClient {
             )
         }))?;
 
-        let all = answer.results.iter().flat_map(|result| &result.configs);
+        let all = response.results.iter().flat_map(|result| &result.configs);
         Ok(all
             .map(|raw| (raw.name.to_string(), read_setting(raw)))
             .collect())
@@ -70,8 +69,10 @@ impl SingleBrokerClient {
 
     /// Asks the broker whether it would accept all these changes together, without making them.
     async fn would_accept(&self, changes: &[&SettingAlteration]) -> Result<bool> {
-        let changes: Vec<ConfigAlteration> =
-            changes.iter().map(|one| one.to_alteration()).collect();
+        let changes: Vec<ConfigAlteration> = changes
+            .iter()
+            .map(|change| change.to_alteration())
+            .collect();
         match self.alter_settings(&changes, AlterMode::ValidateOnly).await {
             Err(BrokerError::Refused(_)) => Ok(false),
             other => other.map(|()| true),
@@ -112,7 +113,7 @@ impl SingleBrokerClient {
     async fn wait_for_value(&self, key: &str, value: Option<&str>) -> Result<()> {
         let describe_timeout = || format!("broker {} does not use its new {key} yet", self.id);
         self.client
-            .poll_until_found(SHOWS, describe_timeout, || async {
+            .poll_until_found(PROPAGATION_TIMEOUT, describe_timeout, || async {
                 let settings = self.fetch_settings().await?;
                 let own = settings
                     .get(key)
@@ -127,8 +128,8 @@ impl SingleBrokerClient {
     }
 }
 
-/// Asks a broker which settings differ, and in a dry run which of them need a restart. Returns
-/// `None` if it does not answer.
+/// Compares a broker's settings with the desired ones, and finds out by a dry run which changes
+/// need a restart. Returns `None` if the broker does not respond.
 pub async fn compare_broker_config(
     driver_request: DriverRequest<'_>,
     dynamic_config: &DynamicConfig,
@@ -148,14 +149,14 @@ async fn find_drift(
     let mut needing_restart = decision.not;
 
     // Changes that a restart would not make can be made in steps. The broker must accept the others
-    // at once.
-    let at_once: Vec<&SettingAlteration> = decision
+    // in a single step.
+    let single_step: Vec<&SettingAlteration> = decision
         .alter
         .iter()
         .filter(|change| !change.is_restart_useless)
         .collect();
-    if !at_once.is_empty() && !broker.would_accept(&at_once).await? {
-        for change in at_once {
+    if !single_step.is_empty() && !broker.would_accept(&single_step).await? {
+        for change in single_step {
             if !broker.would_accept(&[change]).await? {
                 needing_restart.push(change.to_string());
             }
@@ -176,8 +177,8 @@ async fn find_drift(
 /// Applies the desired settings to a running broker, and waits until it uses them. It is safe to
 /// repeat.
 ///
-/// Settings that can't change while it runs are left to its restart, and so are refused ones that
-/// the restart will set.
+/// Static settings are left to the broker's restart, and so are rejected changes that the restart
+/// will apply.
 pub async fn apply_broker_config(
     driver_request: DriverRequest<'_>,
     dynamic_config: &DynamicConfig,
@@ -192,10 +193,10 @@ pub async fn apply_broker_config(
         )));
     };
 
-    for one in decide_changes(&broker.fetch_settings().await?, dynamic_config).alter {
-        match broker.change_setting(&one).await {
-            Err(BrokerError::Refused(_)) if !one.is_restart_useless => {
-                debug!(broker = broker.id, key = %one.key, "a refused change is left to the restart");
+    for change in decide_changes(&broker.fetch_settings().await?, dynamic_config).alter {
+        match broker.change_setting(&change).await {
+            Err(BrokerError::Refused(_)) if !change.is_restart_useless => {
+                debug!(broker = broker.id, key = %change.key, "a refused change is left to the restart");
             }
             done => done?,
         }

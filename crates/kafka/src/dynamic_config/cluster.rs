@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan_model::service_change::ClusterSettingChange;
+use sdtd_plan_model::ClusterSettingChange;
 
 use crate::admin::{
     AlterMode, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, KafkaClient, MIN_ISR,
@@ -13,16 +13,16 @@ use crate::admin::{
 use crate::topics::is_same_value;
 use crate::wire::Result;
 
-/// The settings that a cluster stores by itself at its first start (4.1: with eligible leader
-/// replicas).
-pub(super) const KEPT: [&str; 1] = [MIN_ISR];
+/// The settings that a cluster stores as cluster-wide defaults by itself at its first start (Kafka
+/// 4.1, with eligible leader replicas).
+pub(super) const AUTO_STORED_KEYS: [&str; 1] = [MIN_ISR];
 
-/// Lists the changes needed in those settings that a cluster stores by itself ([`KEPT`]).
+/// Lists the changes needed in the settings that a cluster stores by itself ([`AUTO_STORED_KEYS`]).
 pub async fn compare_cluster_settings(
     client: &KafkaClient,
     wanted: &BTreeMap<String, String>,
 ) -> Result<Vec<ClusterSettingChange>> {
-    let keys: Vec<&str> = KEPT
+    let keys: Vec<&str> = AUTO_STORED_KEYS
         .into_iter()
         .filter(|key| wanted.contains_key(*key))
         .collect();

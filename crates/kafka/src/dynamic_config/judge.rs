@@ -1,22 +1,22 @@
-//! What has to be changed in a broker that runs, judged from its settings with their sources. Pure.
+//! Decides which settings of a running broker must change, from their values and sources. Pure.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use sdtd_catalog::DynamicKey;
-use sdtd_plan_model::dynamic_config::DynamicConfig;
+use sdtd_plan_model::DynamicConfig;
 
-use super::cluster::KEPT;
+use super::cluster::AUTO_STORED_KEYS;
 use crate::admin::{ConfigAlteration, ConfigSource};
 use crate::topics::is_same_value;
 
 /// A setting of a running broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerSetting {
-    /// Whether it can be changed without a restart.
+    /// Whether the setting can be changed without a restart.
     pub is_dynamic: bool,
-    /// Its values by source. A value set on the broker overrides one set for all brokers, and both
-    /// override the file.
+    /// The setting's values by source. A per-broker value overrides a cluster-wide default, and
+    /// both override the broker's file.
     pub values: BTreeMap<ConfigSource, String>,
 }
 
@@ -35,7 +35,7 @@ pub struct SettingAlteration {
     pub key: String,
     /// The value in effect now.
     pub from: String,
-    /// The value to set on the broker; `None` removes the value that is set on it.
+    /// The per-broker value to set; `None` deletes the per-broker value.
     pub to: Option<String>,
     /// The value in effect after the change.
     pub end: String,
@@ -55,8 +55,8 @@ impl SettingAlteration {
     }
 
     /// Returns the next step from `now` to the final number, at most double or half; `None` if
-    /// there is none. No steps lead from or to a negative number: it stands for something else,
-    /// such as no limit.
+    /// there is none. Negative numbers are never stepped from or to: they are special values, such
+    /// as "no limit".
     #[must_use]
     pub fn next_value(&self, now: &str) -> Option<String> {
         let (now, end) = (now.parse::<u64>().ok()?, self.end.parse::<u64>().ok()?);
@@ -99,37 +99,37 @@ pub fn decide_changes(
     broker_settings: &BTreeMap<String, BrokerSetting>,
     dynamic_config: &DynamicConfig,
 ) -> DynamicConfigDecision {
-    let mut judged = DynamicConfigDecision::default();
+    let mut decision = DynamicConfigDecision::default();
     let mut seen: Vec<&str> = Vec::new();
     for key in dynamic_config.keys.iter().map(DynamicKey::dynamic_name) {
         if !seen.contains(&key) {
             seen.push(key);
-            SettingComparison::for_key(broker_settings, dynamic_config, key).decide(&mut judged);
+            SettingComparison::for_key(broker_settings, dynamic_config, key).decide(&mut decision);
         }
     }
-    judged
+    decision
 }
 
-/// All values of one setting, from which follows whether it needs a live change or a restart.
+/// All values of one setting, which determine whether it needs a live change or a restart.
 struct SettingComparison<'a> {
     /// The key by which the setting is changed on a running broker.
     key: &'a str,
-    /// Whether it can be changed without a restart.
+    /// Whether the setting can be changed without a restart.
     is_dynamic: bool,
     /// The value set on this broker.
-    own: Option<String>,
+    per_broker: Option<String>,
     /// The value set for all brokers.
-    all: Option<String>,
+    cluster_wide: Option<String>,
     /// The value from the file that the broker was started with, or else the default.
     started: Option<String>,
     /// The value that the new file will have, or else the default.
     wanted: Option<String>,
     /// Whether the new file has another value than the current one.
-    moves: bool,
-    /// Whether the inventory sets it.
+    file_changes: bool,
+    /// Whether the inventory sets this setting.
     in_inventory: bool,
     /// Whether sdtd has set the value on this broker, rather than somebody else.
-    ours: bool,
+    is_set_by_sdtd: bool,
 }
 
 impl<'a> SettingComparison<'a> {
@@ -142,7 +142,7 @@ impl<'a> SettingComparison<'a> {
         let spellings: Vec<&DynamicKey> = dynamic_config
             .keys
             .iter()
-            .filter(|one| one.dynamic_name() == key)
+            .filter(|spelling| spelling.dynamic_name() == key)
             .collect();
         let wanted = value_in_file(&spellings, &dynamic_config.wanted);
         let before = value_in_file(&spellings, &dynamic_config.before);
@@ -153,60 +153,63 @@ impl<'a> SettingComparison<'a> {
         let own_value = here
             .and_then(|setting| setting.value_from(ConfigSource::Broker))
             .map(str::to_owned);
-        let all = here
+        let cluster_wide = here
             .and_then(|setting| setting.value_from(ConfigSource::AllBrokers))
             .map(str::to_owned);
-        let ours = are_equivalent(&own_value, &before) || are_equivalent(&own_value, &wanted);
+        let is_set_by_sdtd =
+            are_equivalent(&own_value, &before) || are_equivalent(&own_value, &wanted);
 
         Self {
             key,
             is_dynamic: here.is_some_and(|setting| setting.is_dynamic),
-            all,
+            cluster_wide,
             started: started.or_else(|| default.clone()),
-            moves: wanted != before,
+            file_changes: wanted != before,
             wanted: wanted.or(default),
             in_inventory: spellings
                 .iter()
-                .any(|one| dynamic_config.set_by_inventory.contains(&one.key)),
-            ours,
-            own: own_value,
+                .any(|spelling| dynamic_config.set_by_inventory.contains(&spelling.key)),
+            is_set_by_sdtd,
+            per_broker: own_value,
         }
     }
 
-    /// Adds this setting's change, or its need for a restart, to `judged`. Values that somebody
-    /// else has set stay.
-    fn decide(&self, judged: &mut DynamicConfigDecision) {
+    /// Adds this setting's change, or its need for a restart, to `decision`. Values that somebody
+    /// else has set are kept.
+    fn decide(&self, decision: &mut DynamicConfigDecision) {
         if !self.is_dynamic {
-            let differs = self.moves && !are_equivalent(&self.wanted, &self.started);
-            judged.not.extend(differs.then(|| self.key.to_owned()));
+            let differs = self.file_changes && !are_equivalent(&self.wanted, &self.started);
+            decision.not.extend(differs.then(|| self.key.to_owned()));
             return;
         }
 
         // The cluster stores this setting by itself; `compare_cluster_settings` handles it.
-        let keeps_value = KEPT.contains(&self.key) && self.all.is_some() && self.own.is_none();
-        let theirs = !self.in_inventory && self.own.is_some() && !self.ours;
-        if keeps_value || theirs {
+        let keeps_value = AUTO_STORED_KEYS.contains(&self.key)
+            && self.cluster_wide.is_some()
+            && self.per_broker.is_none();
+        let is_foreign = !self.in_inventory && self.per_broker.is_some() && !self.is_set_by_sdtd;
+        if keeps_value || is_foreign {
             return;
         }
 
         // Somebody else set a value for all brokers, and the inventory does not name the setting.
-        let hidden = !self.in_inventory && self.all.is_some();
-        judged.left |= self.own.is_some() || self.all.is_some() && !hidden;
+        let hidden = !self.in_inventory && self.cluster_wide.is_some();
+        decision.left |= self.per_broker.is_some() || self.cluster_wide.is_some() && !hidden;
 
-        // The value that applies without the broker's own.
-        let below = self.all.clone().or_else(|| self.started.clone());
+        // The value that applies without the per-broker value.
+        let below = self.cluster_wide.clone().or_else(|| self.started.clone());
         if hidden || are_equivalent(&below, &self.wanted) {
-            let own_value = self.own.as_ref().zip(below);
-            judged
+            let own_value = self.per_broker.as_ref().zip(below);
+            decision
                 .alter
-                .extend(own_value.map(|(own, end)| self.alteration(own, None, end)));
-        } else if self.wanted.is_none() || !are_equivalent(&self.own, &self.wanted) {
-            let from = self.own.clone().or(below).unwrap_or_default();
+                .extend(own_value.map(|(per_broker, end)| self.alteration(per_broker, None, end)));
+        } else if self.wanted.is_none() || !are_equivalent(&self.per_broker, &self.wanted) {
+            let from = self.per_broker.clone().or(below).unwrap_or_default();
             match &self.wanted {
-                Some(to) => judged
+                Some(to) => decision
                     .alter
                     .push(self.alteration(&from, Some(to), to.clone())),
-                None => judged.not.push(self.key.to_owned()),
+                None => decision.not.push(self.key.to_owned()),
             }
         }
     }
@@ -219,7 +222,8 @@ impl<'a> SettingComparison<'a> {
             from: from.to_owned(),
             to: to.cloned(),
             end,
-            is_restart_useless: self.own.is_some() || are_equivalent(&self.started, &self.wanted),
+            is_restart_useless: self.per_broker.is_some()
+                || are_equivalent(&self.started, &self.wanted),
         }
     }
 }
@@ -289,13 +293,17 @@ mod tests {
             all.insert(key.to_owned(), BrokerSetting { is_dynamic, values });
         }
         for (key, source, value) in defaults.iter().chain(values) {
-            let one: &mut BrokerSetting = all.get_mut(*key).unwrap();
-            one.values.insert(*source, (*value).to_owned());
+            let setting: &mut BrokerSetting = all.get_mut(*key).unwrap();
+            setting.values.insert(*source, (*value).to_owned());
         }
         all
     }
 
-    fn live(before: &[(&str, &str)], wanted: &[(&str, &str)], said: &[&str]) -> DynamicConfig {
+    fn desired_config(
+        before: &[(&str, &str)],
+        wanted: &[(&str, &str)],
+        inventory_keys: &[&str],
+    ) -> DynamicConfig {
         let keys = format!(
             "{IO}\nlog.retention.ms\nlog.retention.hours log.retention.ms 3600000\nmessage.max.bytes\n"
         );
@@ -308,17 +316,17 @@ mod tests {
             keys: parse_dynamic_keys(&keys).unwrap(),
             wanted: own(wanted),
             before: own(before),
-            set_by_inventory: said
+            set_by_inventory: inventory_keys
                 .iter()
                 .map(|key| (*key).to_owned())
                 .collect::<BTreeSet<_>>(),
         }
     }
 
-    fn told(judged: &DynamicConfigDecision) -> String {
-        let set = |one: &SettingAlteration| {
-            let how = if one.to.is_some() { "set" } else { "delete" };
-            format!("{how} {one}")
+    fn describe_changes(judged: &DynamicConfigDecision) -> String {
+        let set = |change: &SettingAlteration| {
+            let how = if change.to.is_some() { "set" } else { "delete" };
+            format!("{how} {change}")
         };
         judged.alter.iter().map(set).collect::<Vec<_>>().join("; ")
     }
@@ -326,55 +334,58 @@ mod tests {
     fn judged(values: &[(&str, ConfigSource, &str)], dynamic_config: &DynamicConfig) -> String {
         let judged = decide_changes(&broker(values), dynamic_config);
         assert!(judged.not.is_empty(), "{judged:?}");
-        told(&judged)
+        describe_changes(&judged)
     }
 
     #[test]
-    fn what_its_file_shall_say_is_given_and_taken_away_as_it_goes_back() {
+    fn file_change_is_applied_live_and_reverted() {
         let four = (IO, ConfigSource::File, "4");
-        let more = live(&[(IO, "4")], &[(IO, "6")], &[IO]);
+        let more = desired_config(&[(IO, "4")], &[(IO, "6")], &[IO]);
         assert_eq!(judged(&[four], &more), "set num.io.threads 4 -> 6");
         let given = (IO, ConfigSource::Broker, "6");
-        let written = live(&[(IO, "6")], &[(IO, "6")], &[IO]);
+        let written = desired_config(&[(IO, "6")], &[(IO, "6")], &[IO]);
         assert_eq!(judged(&[four, given], &written), "");
-        // It is no longer in the inventory: what it was started with shows through.
-        let gone = live(&[(IO, "6")], &[(IO, "4")], &[]);
+        // The key was removed from the inventory: the value from the broker's start applies again.
+        let gone = desired_config(&[(IO, "6")], &[(IO, "4")], &[]);
         assert_eq!(
             judged(&[four, given], &gone),
             "delete num.io.threads 6 -> 4"
         );
-        // It was started with a value that is no longer wanted, and its file shall say nothing.
+        // The broker was started with a value that the new file no longer sets: use the default.
         let six = (IO, ConfigSource::File, "6");
-        let none = live(&[(IO, "6")], &[], &[]);
+        let none = desired_config(&[(IO, "6")], &[], &[]);
         assert_eq!(judged(&[six], &none), "set num.io.threads 6 -> 8");
     }
 
     #[test]
-    fn what_it_was_given_makes_way_for_its_file() {
+    fn override_is_deleted_once_broker_started_with_same_value() {
         let started = [
             (IO, ConfigSource::File, "6"),
             (IO, ConfigSource::Broker, "6"),
         ];
-        let same = live(&[(IO, "6")], &[(IO, "6")], &[IO]);
+        let same = desired_config(&[(IO, "6")], &[(IO, "6")], &[IO]);
         let again = "delete num.io.threads 6 is taken from its file again";
         assert_eq!(judged(&started, &same), again);
         assert!(decide_changes(&broker(&started), &same).left);
     }
 
     #[test]
-    fn what_somebody_else_gave_is_left_alone_unless_the_inventory_names_it() {
+    fn foreign_override_is_kept_unless_inventory_sets_key() {
         let theirs = [
             (IO, ConfigSource::File, "4"),
             (IO, ConfigSource::Broker, "9"),
         ];
-        let unsaid = live(&[(IO, "4")], &[(IO, "4")], &[]);
+        let unsaid = desired_config(&[(IO, "4")], &[(IO, "4")], &[]);
         assert_eq!(judged(&theirs, &unsaid), "");
         assert!(!decide_changes(&broker(&theirs), &unsaid).left);
-        let said = live(&[(IO, "4")], &[(IO, "4")], &[IO]);
+        let said = desired_config(&[(IO, "4")], &[(IO, "4")], &[IO]);
         let judged_said = decide_changes(&broker(&theirs), &said);
-        assert_eq!(told(&judged_said), "delete num.io.threads 9 -> 4");
+        assert_eq!(
+            describe_changes(&judged_said),
+            "delete num.io.threads 9 -> 4"
+        );
         assert!(judged_said.alter[0].is_restart_useless);
-        // The same of what all brokers were given: it is hidden by what the broker is given.
+        // The same holds for a foreign cluster-wide default, which a per-broker value overrides.
         let all = [
             (IO, ConfigSource::File, "4"),
             (IO, ConfigSource::AllBrokers, "9"),
@@ -384,9 +395,9 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_is_taken_as_another_key_is_given_as_that() {
+    fn static_key_is_converted_to_its_dynamic_synonym() {
         let week = ("log.retention.hours", ConfigSource::File, "168");
-        let day = live(
+        let day = desired_config(
             &[("log.retention.hours", "168")],
             &[("log.retention.hours", "24")],
             &["log.retention.hours"],
@@ -395,33 +406,36 @@ mod tests {
         assert_eq!(judged(&[week], &day), text);
         let given = ("log.retention.ms", ConfigSource::Broker, "86400000");
         assert_eq!(judged(&[week, given], &day), "");
-        // The finer one counts, and less than nothing is for ever.
+        // The key with the finer unit wins, and a negative value means forever.
         let both = [("log.retention.hours", "-1"), ("log.retention.ms", "5")];
         assert_eq!(
-            judged(&[week], &live(&[], &both, &["log.retention.ms"])),
+            judged(&[week], &desired_config(&[], &both, &["log.retention.ms"])),
             "set log.retention.ms 604800000 -> 5"
         );
         assert_eq!(
-            judged(&[week], &live(&[], &both[..1], &["log.retention.hours"])),
+            judged(
+                &[week],
+                &desired_config(&[], &both[..1], &["log.retention.hours"])
+            ),
             "set log.retention.ms 604800000 -> -1"
         );
     }
 
     #[test]
-    fn what_a_broker_does_not_take_is_told() {
+    fn change_that_cannot_be_applied_live_needs_restart() {
         let mut broker = broker(&[(IO, ConfigSource::File, "4")]);
         broker.get_mut(IO).unwrap().is_dynamic = false;
-        let more = live(&[(IO, "4")], &[(IO, "6")], &[IO]);
+        let more = desired_config(&[(IO, "4")], &[(IO, "6")], &[IO]);
         assert_eq!(decide_changes(&broker, &more).not, [IO]);
-        // There is no default that could be given.
+        // The key has no default that could be set as an override.
         let file = ("message.max.bytes", ConfigSource::File, "9");
-        let none = live(&[("message.max.bytes", "9")], &[], &[]);
+        let none = desired_config(&[("message.max.bytes", "9")], &[], &[]);
         let judged = decide_changes(&self::broker(&[file]), &none);
         assert_eq!(judged.not, ["message.max.bytes"]);
     }
 
     #[test]
-    fn a_number_goes_far_in_steps() {
+    fn large_change_is_split_into_doubling_or_halving_steps() {
         let alter = |end: &str| SettingAlteration {
             key: IO.to_owned(),
             from: String::new(),

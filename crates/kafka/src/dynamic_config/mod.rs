@@ -17,8 +17,7 @@ use tracing::debug;
 
 use sdtd_driver::{DriverRequest, DynamicConfiguration};
 use sdtd_model::event::Problem;
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{DynamicConfig, DynamicConfigDrift, ResourceChange, ServiceChange};
 
 use crate::driver::KafkaDriver;
 use crate::members::client_of_service;
@@ -37,7 +36,7 @@ impl DynamicConfiguration for KafkaDriver {
     ) -> Result<Vec<ResourceChange>, Problem> {
         let client = client_of_service(request);
         let changes = match cluster::compare_cluster_settings(&client, wanted).await {
-            // The brokers run but do not serve yet: the next run compares the settings.
+            // The brokers are running but not serving yet: the next run compares the settings.
             Err(error) if error.is_retriable() => {
                 debug!(%error, "could not compare the cluster's settings");
                 Vec::new()

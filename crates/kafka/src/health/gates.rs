@@ -1,7 +1,7 @@
-//! What must hold before a broker is stopped, and after it was started.
+//! The health gates before a broker is stopped, and after it has started.
 //!
-//! The metadata alone prove too little: a broker that has just died is still listed as in sync. So
-//! a gate also asks the brokers on which it counts.
+//! The metadata alone are not enough: a broker that has just died is still listed in the ISR. So a
+//! gate also sends a request to each broker that it relies on.
 
 use std::sync::Arc;
 
@@ -15,14 +15,13 @@ use super::partitions::{self, BrokerReadiness};
 use crate::admin::{ClusterMetadata, ConfigResource, KafkaClient};
 use crate::kraft::controllers;
 use crate::members::{
-    CLIENT, LISTED, NAMED, REQUEST, client_of_member, expected_broker_ids, is_broker, member_id,
-    missing_number, node_ids,
+    CLIENT, MAX_LISTED_AT_RISK, MAX_LISTED_PARTITIONS, client_of_member, expected_broker_ids,
+    is_broker, member_id, missing_node_id, node_ids,
 };
 use crate::wire::{BrokerEndpoint, Result};
 
-/// Probes whether all expected brokers answer, and every partition has a leader and all replicas in
-/// sync.
-/// The brokers themselves are asked too, since a last in-sync replica that died stays listed.
+/// Probes whether all expected brokers respond, and every partition has a leader and a full ISR.
+/// Each broker is contacted, since the last ISR member stays listed after it has died.
 pub async fn probe_all_in_sync(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -37,7 +36,8 @@ pub async fn probe_all_in_sync(
         return Ok(ProbeAnswer::NotYet(why));
     }
 
-    if let Some(why) = first_silent_broker(client, expected_broker_ids(driver_request)).await {
+    if let Some(why) = first_unresponsive_broker(client, expected_broker_ids(driver_request)).await
+    {
         return Ok(ProbeAnswer::NotYet(why));
     }
 
@@ -48,26 +48,30 @@ pub async fn probe_all_in_sync(
 }
 
 fn describe_out_of_sync(blocked: &[partitions::StopBlocker]) -> Option<String> {
-    let named = join_first(blocked.iter().map(ToString::to_string), NAMED, "; ");
+    let named = join_first(
+        blocked.iter().map(ToString::to_string),
+        MAX_LISTED_PARTITIONS,
+        "; ",
+    );
     (!blocked.is_empty()).then(|| format!("not in sync: {named}"))
 }
 
-async fn first_silent_broker(
+async fn first_unresponsive_broker(
     client: &KafkaClient,
     ids: impl IntoIterator<Item = i32>,
 ) -> Option<String> {
-    let asked = ids.into_iter().map(async |id| {
+    let checks = ids.into_iter().map(async |id| {
         let error = client.fetch_metadata_from(id, Some(&[])).await.err()?;
         Some(format!("broker {id} does not answer: {error}"))
     });
-    join_all(asked).await.into_iter().flatten().next()
+    join_all(checks).await.into_iter().flatten().next()
 }
 
-/// Probes whether the broker answers, is registered, and advertises its present address or another
-/// that leads to it.
+/// Probes whether the broker responds, is registered, and advertises its current address or another
+/// address that reaches it.
 pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let (Some(id), Some(member)) = (member_id(driver_request), driver_request.member) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let metadata = client_of_member(driver_request)
         .fetch_metadata_of(&[])
@@ -87,14 +91,14 @@ pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<P
     )))
 }
 
-/// Asks at an address for the settings of the broker with this ID, which only that broker has.
+/// Whether the broker with this ID listens at `endpoint`. Requests the broker's configs, which no
+/// other broker can serve.
 async fn is_broker_at(
     driver_request: DriverRequest<'_>,
     id: i32,
     endpoint: &BrokerEndpoint,
 ) -> bool {
-    let client = KafkaClient::new(Arc::clone(driver_request.dialer), vec![endpoint.clone()])
-        .with_timeout(REQUEST * driver_request.dialer.patience());
+    let client = KafkaClient::new(Arc::clone(driver_request.dialer), vec![endpoint.clone()]);
     client
         .describe_configs(&[ConfigResource::Broker(id)], &[])
         .await
@@ -110,25 +114,25 @@ pub async fn probe_min_isr(
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let companion_ids = node_ids(driver_request.companions.iter().copied());
     let metadata = client.fetch_metadata().await?;
 
     // The replicas of a broker that just died are still listed as in sync.
-    let asked = metadata
+    let checks = metadata
         .brokers
         .iter()
         .map(|broker| broker.id)
         .filter(|broker| *broker != id && !companion_ids.contains(broker))
         .map(async |broker| {
-            let answer = client.fetch_metadata_from(broker, Some(&[])).await;
-            answer
+            let response = client.fetch_metadata_from(broker, Some(&[])).await;
+            response
                 .inspect_err(|error| debug!(broker, %error, "a broker does not count as live"))
                 .is_ok()
                 .then_some(broker)
         });
-    let live = join_all(asked).await.into_iter().flatten().collect();
+    let live = join_all(checks).await.into_iter().flatten().collect();
 
     let min_isr = client.effective_min_isr(&metadata).await?;
     let short = partitions::partitions_below_min_isr_without(
@@ -146,21 +150,21 @@ pub async fn probe_min_isr(
     })
 }
 
-/// Probes whether an unhealthy broker may stop: partitions it follows in sync are healthy, and
-/// their brokers answer.
+/// Probes whether an unhealthy broker may stop: the partitions of which it is an in-sync follower
+/// are healthy, and their other brokers respond.
 pub async fn probe_stop_of_unhealthy_broker(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let metadata = client.fetch_metadata().await?;
 
     let (blocked, counted_on) = partitions::stop_blockers_of_unhealthy_broker(&metadata, id);
     let why = match describe_out_of_sync(&blocked) {
         Some(why) => Some(why),
-        None => first_silent_broker(client, counted_on).await,
+        None => first_unresponsive_broker(client, counted_on).await,
     };
     Ok(why.map_or(ProbeAnswer::Yes(None), ProbeAnswer::NotYet))
 }
@@ -181,7 +185,7 @@ fn describe_missing_brokers(
 /// the active controller.
 pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
 
     if driver_request
@@ -194,7 +198,7 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
         }
     }
 
-    // Asked of the broker itself: that it answers is part of the question.
+    // Fetch the metadata from the broker itself, which also checks that it responds.
     let metadata = client_of_member(driver_request).fetch_metadata().await?;
     Ok(match partitions::broker_readiness(&metadata, id) {
         BrokerReadiness::Ready => ProbeAnswer::Yes(None),
@@ -203,7 +207,8 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
     })
 }
 
-/// A partition without a leader has nobody to copy from, so waiting does not help it.
+/// Describes the partitions that a broker has not caught up with. Leaderless ones get their own
+/// text: there is no leader to replicate from, so waiting does not help.
 fn describe_backlog(behind: &[partitions::PartitionState]) -> String {
     let (led, leaderless): (Vec<_>, Vec<_>) = behind
         .iter()
@@ -218,15 +223,15 @@ fn describe_backlog(behind: &[partitions::PartitionState]) -> String {
     }
 }
 
-/// Probes whether a broker or controller may start empty: others have its data, and it is not
-/// listed as in sync. Otherwise it could lead although it is empty, and the others would truncate
-/// their data.
+/// Probes whether a broker or controller may start with an empty disk: other nodes have its data,
+/// and it is in no ISR. Otherwise the empty node could be elected leader, and its followers would
+/// truncate their logs.
 pub async fn probe_can_reinitialize(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
 
     if driver_request
@@ -276,5 +281,5 @@ fn list_partitions(partitions: &[partitions::PartitionState]) -> String {
     let names = partitions
         .iter()
         .map(|state| format!("{}-{}", state.topic, state.partition.index));
-    join_first(names, LISTED, ", ")
+    join_first(names, MAX_LISTED_AT_RISK, ", ")
 }

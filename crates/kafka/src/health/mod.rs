@@ -1,8 +1,8 @@
-//! Whether a broker is well, and whether it may be stopped.
+//! Health checks of brokers, and the gates that decide whether a broker may be stopped.
 //!
-//! [`partitions`] judges metadata and is pure. [`gates`] asks the cluster before and after each
-//! restart. [`outside_address`] checks the way of clients from outside. Nothing here changes
-//! anything.
+//! [`partitions`] evaluates metadata and is pure. [`gates`] queries the cluster before and after
+//! each restart. [`outside_address`] checks the listener for external clients. Nothing here changes
+//! the cluster.
 
 pub(crate) mod gates;
 pub(crate) mod outside_address;

@@ -1,8 +1,8 @@
-//! Whether clients outside the cluster's network are led to the right brokers.
+//! Checks that clients outside the cluster's network reach the right brokers.
 //!
-//! A client asks any broker for the list of all, and then connects to the addresses in that list.
-//! So the list that a broker gives at its outside port must name the outside addresses, and each
-//! address must lead to its broker.
+//! A client fetches the metadata from any broker, and then connects to the advertised addresses. So
+//! a broker's outside listener must advertise the outside addresses, and each address must reach
+//! its broker.
 
 use std::io;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use sdtd_security::ClientIdentity;
 
 use crate::admin::{ClusterMetadata, ConfigResource, KafkaClient};
 use crate::direct_access::DirectDialer;
-use crate::members::{member_id, missing_number};
+use crate::members::{member_id, missing_node_id};
 use crate::wire::{BrokerEndpoint, BrokerError, Result};
 
 /// The name of the brokers' port for outside clients.
 const OUTSIDE: &str = "outside";
-/// How long one request may take before the address counts as unreachable.
-const REQUEST: Duration = Duration::from_secs(5);
+/// The request timeout, after which the address counts as unreachable.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Probes whether a broker advertises its outside address and answers there.
+/// Probes whether a broker advertises its outside address and responds there.
 ///
 /// This machine may be unable to reach that address, because of the router. Then only the
 /// advertised address is checked, through the broker's host, and the probe passes with a note.
@@ -33,7 +33,7 @@ pub(crate) async fn probe_outside_address(
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
     let (Some(id), Some(member)) = (member_id(driver_request), driver_request.member) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let endpoint = member.outside.as_ref().and_then(|at| at.parse().ok());
     let port = member.ports.get(OUTSIDE).copied();
@@ -41,7 +41,8 @@ pub(crate) async fn probe_outside_address(
         return Ok(ProbeAnswer::Broken("it has no outside address".to_owned()));
     };
 
-    // Where logins are required, sdtd can't ask for the metadata at this port.
+    // If the port requires authentication, sdtd can't fetch metadata there: check only its
+    // certificate.
     if let (SecurityPhase::Closed, Ok(Some(identity))) = (
         driver_request.view.security.phase,
         driver_request.credentials.identity(),
@@ -56,7 +57,7 @@ pub(crate) async fn probe_outside_address(
                 return Ok(ProbeAnswer::NotYet(wrong));
             }
 
-            // Settings of a broker are answered by that very broker only.
+            // Only the broker itself can describe its configs, so this proves its identity.
             match client
                 .describe_configs(&[ConfigResource::Broker(id)], &[])
                 .await
@@ -83,8 +84,8 @@ pub(crate) async fn probe_outside_address(
     }
 }
 
-/// Probes whether an outside address shows the certificate of the host `address`. An unreachable
-/// one passes with a note.
+/// Probes whether an outside address presents the certificate of the host `address`. If the outside
+/// address is unreachable, the probe passes with a note.
 async fn probe_certificate_at(
     endpoint: &BrokerEndpoint,
     identity: &ClientIdentity,
@@ -98,7 +99,7 @@ async fn probe_certificate_at(
             )
             .await
     };
-    let result = tokio::time::timeout(REQUEST, handshake).await;
+    let result = tokio::time::timeout(REQUEST_TIMEOUT, handshake).await;
     match result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(_) => ProbeAnswer::Yes(Some(format!("its certificate at {endpoint}"))),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -114,7 +115,7 @@ async fn probe_certificate_at(
 }
 
 fn client_at(dialer: Arc<dyn Dialer>, endpoint: &BrokerEndpoint) -> KafkaClient {
-    let limit = REQUEST * dialer.patience();
+    let limit = REQUEST_TIMEOUT * dialer.patience();
     KafkaClient::new(dialer, vec![endpoint.clone()]).with_timeout(limit)
 }
 
@@ -141,7 +142,7 @@ mod tests {
     use crate::admin::BrokerMetadata;
 
     #[test]
-    fn the_list_must_name_the_outside_address() {
+    fn metadata_must_advertise_the_outside_address() {
         let broker = |id, host: &str, port| BrokerMetadata {
             id,
             host: host.to_owned(),

@@ -1,18 +1,15 @@
-//! Whether the data is safe, judged from one Metadata answer. Pure.
+//! Evaluates the health of partitions from one Metadata response. Pure.
 //!
-//! After a broker was killed its replicas stay listed as in sync for up to
-//! `replica.lag.time.max.ms` (30 s), so after an unclean stop a look that finds nothing amiss
-//! proves nothing before that time is over.
+//! A killed broker stays in the ISR for up to `replica.lag.time.max.ms` (30 s). So after an unclean
+//! shutdown, the ISR may be stale for that long.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::admin::{ClusterMetadata, PartitionMetadata};
 
 /// One partition's leader and replicas, with the name of its topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionState {
     /// The topic.
     pub topic: String,
@@ -85,10 +82,10 @@ pub fn stop_blockers(metadata: &ClusterMetadata, broker: i32) -> Vec<StopBlocker
     blocked
 }
 
-/// Looks at the partitions of which `broker` is an in-sync follower.
+/// Checks the partitions of which `broker` is an in-sync follower.
 ///
-/// Returns those that are unhealthy, which forbid stopping it, and their other brokers, which must
-/// answer before it stops.
+/// Returns the unhealthy partitions among them, which forbid stopping `broker`, and the other
+/// brokers of all of them, which must respond before it stops.
 pub fn stop_blockers_of_unhealthy_broker(
     metadata: &ClusterMetadata,
     broker: i32,
@@ -115,9 +112,9 @@ pub fn unreplicated_partitions(metadata: &ClusterMetadata, broker: i32) -> Vec<P
 /// Returns the partitions that forbid stopping `broker` with its `companions`, since too few
 /// replicas would stay in sync. Only brokers in `live` count as in sync.
 ///
-/// If it stops alone, partitions that never have more replicas than writes need are left out:
-/// waiting can't help them (Strimzi's rule). With companions, only partitions that one of them has
-/// as well are checked.
+/// If `broker` stops alone, partitions with no more replicas than `min.insync.replicas` are
+/// ignored: waiting can't help them (Strimzi's rule). With companions, only partitions that also
+/// have a replica on a companion are checked.
 pub fn partitions_below_min_isr_without(
     metadata: &ClusterMetadata,
     min_isr: &BTreeMap<String, usize>,
@@ -141,7 +138,8 @@ pub fn partitions_below_min_isr_without(
             return false;
         }
 
-        // Without a replica to spare, one may stop, as if it stopped alone. At least one stays.
+        // Without a spare replica, one replica may stop, as for a single broker. At least one
+        // stays.
         let needed = if has_spare_replica {
             min
         } else {
@@ -158,14 +156,13 @@ pub fn partitions_below_min_isr_without(
 
 /// The state of a broker after its start: ready, not registered, or still catching up with some
 /// partitions.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BrokerReadiness {
-    /// It is registered, and all its replicas are in sync.
+    /// The broker is registered, and all its replicas are in sync.
     Ready,
-    /// It is not registered in the cluster.
+    /// The broker is not registered in the cluster.
     Unregistered,
-    /// It is registered, but its replicas of these partitions are not in sync yet.
+    /// The broker is registered, but its replicas of these partitions are not in sync yet.
     CatchingUp(Vec<PartitionState>),
 }
 

@@ -8,15 +8,14 @@ use sdtd_driver::{DriverRequest, ProbeAnswer};
 use sdtd_plan_model::InstanceView;
 
 use crate::admin::ControllerQuorum;
-use crate::members::{client_of_brokers, member_id, missing_number, node_ids};
+use crate::members::{client_of_brokers, member_id, missing_node_id, node_ids};
 use crate::wire::{BrokerEndpoint, BrokerError, Result};
 
 /// The name of the controllers' port.
 pub const CONTROLLER: &str = "controller";
-/// By how many milliseconds a voter may be behind the leader and still count as in sync. Twice
-/// `controller.quorum.fetch.timeout.ms`, after which a voter looks for another leader: the hosts
-/// may be slow.
-pub const LAGS: i64 = 4000;
+/// The lag in milliseconds up to which a voter counts as in sync. To allow for slow hosts, it is
+/// twice `controller.quorum.fetch.timeout.ms`, after which a voter starts an election.
+pub const MAX_VOTER_LAG_MS: i64 = 4000;
 
 /// Returns the members of the request's service that are KRaft controllers.
 pub fn controllers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Item = &InstanceView> {
@@ -31,7 +30,7 @@ pub fn is_controller(member: &InstanceView) -> bool {
     member.port_for_probes(CONTROLLER).is_some()
 }
 
-/// Returns the address at which sdtd asks a controller. Its port is 0 if the instance is none.
+/// Returns a controller's endpoint. The port is 0 if the instance is no controller.
 pub fn controller_endpoint(member: &InstanceView) -> BrokerEndpoint {
     let port = member.port_for_probes(CONTROLLER).unwrap_or_default();
     BrokerEndpoint::new(&member.address, port)
@@ -40,7 +39,8 @@ pub fn controller_endpoint(member: &InstanceView) -> BrokerEndpoint {
 /// Asks the controllers for the state of the quorum, unless the request's cache has it.
 ///
 /// # Errors
-/// [`BrokerError::NoLeader`] if all controllers refuse, or the error of one that does not answer.
+/// [`BrokerError::NoLeader`] if all controllers reject the request, or the error of a controller
+/// that does not respond.
 pub async fn describe_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQuorum> {
     let Some(shared) = driver_request.shared else {
         return request_quorum(driver_request).await;
@@ -55,7 +55,7 @@ pub async fn describe_quorum(driver_request: DriverRequest<'_>) -> Result<Contro
 async fn request_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQuorum> {
     let client = client_of_brokers(driver_request, std::iter::empty());
 
-    // A leaving controller may lead as long as it has its vote.
+    // A leaving controller may be the leader as long as it is a voter.
     let leaving = driver_request.view.leaving.iter();
     let leaving = leaving.filter(|m| &m.id.service == driver_request.service && is_controller(m));
     let endpoints: Vec<BrokerEndpoint> = controllers_of(driver_request)
@@ -63,24 +63,25 @@ async fn request_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQ
         .filter(|member| driver_request.view.is_host_reachable(member))
         .map(controller_endpoint)
         .collect();
-    let answers = join_all(endpoints.iter().map(|node| client.describe_quorum_at(node))).await;
+    let responses = join_all(endpoints.iter().map(|node| client.describe_quorum_at(node))).await;
 
     let mut led = Vec::new();
     let mut failures = Vec::new();
-    for answer in answers {
-        match answer {
+    for response in responses {
+        match response {
             Ok(quorum) if quorum.leader.is_some() => led.push(quorum),
             Ok(_) => {}
             Err(error) => failures.push(error),
         }
     }
 
-    // A leader that was cut off from the others still reports itself as the leader for a moment.
+    // Take the highest epoch: a leader that was partitioned from the others briefly still reports
+    // itself as the leader.
     if let Some(newest) = led.into_iter().max_by_key(|quorum| quorum.epoch) {
         return Ok(newest);
     }
 
-    // Followers always refuse the request, so only other errors explain why no leader answered.
+    // Followers always reject the request, so only other errors explain why no leader responded.
     match failures
         .into_iter()
         .find(|e| !matches!(e, BrokerError::Refused(_)))
@@ -104,7 +105,7 @@ pub async fn all_controllers_in_sync(driver_request: DriverRequest<'_>) -> Resul
 /// Probes whether the request's controller has a vote and is in sync with the leader.
 pub async fn controller_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
     let lagging = describe_lagging(&describe_quorum(driver_request).await?, vec![id]);
     Ok(match lagging.into_iter().next() {
@@ -113,12 +114,12 @@ pub async fn controller_in_sync(driver_request: DriverRequest<'_>) -> Result<Pro
     })
 }
 
-/// Probes whether a controller may start empty: all others must be in sync; `Broken` if they are
-/// fewer than two. Otherwise the empty one could help to elect a leader that lacks committed
-/// records.
+/// Probes whether a controller may start with an empty disk: all other controllers must be in sync;
+/// `Broken` if they are fewer than two. Otherwise the empty controller could help to elect a leader
+/// that lacks committed records.
 pub async fn can_reinitialize_controller(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
 
     let other_ids: Vec<i32> = node_ids(controllers_of(driver_request))
@@ -141,7 +142,7 @@ pub async fn can_reinitialize_controller(driver_request: DriverRequest<'_>) -> R
 /// Probes whether a controller may stop: the others are a majority, and all of them are in sync.
 pub async fn can_stop_controller(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
 
     let all = node_ids(controllers_of(driver_request));
@@ -166,7 +167,7 @@ pub fn describe_lagging(quorum: &ControllerQuorum, ids: Vec<i32>) -> Vec<String>
     let mut lagging = Vec::new();
     for id in ids {
         match quorum.voter_lag_ms(id) {
-            Some(ms) if ms <= LAGS => {}
+            Some(ms) if ms <= MAX_VOTER_LAG_MS => {}
             Some(ms) => lagging.push(format!("controller {id} lags by {} s", ms / 1000)),
             None => {
                 let leader = quorum.leader.unwrap_or(-1);
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_lags_that_has_not_had_all_for_some_time_or_does_not_vote() {
+    fn stale_voters_and_non_voters_count_as_lagging() {
         let voters = [(1, 10_000), (2, 9_500), (3, 5_000), (4, -1)];
         let quorum = ControllerQuorum {
             leader: Some(1),

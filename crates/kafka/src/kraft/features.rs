@@ -1,7 +1,7 @@
 //! Raises the feature levels of a KRaft cluster (KIP-584, KIP-778).
 //!
-//! They fix the protocol and format versions that the cluster uses, even if its programs support
-//! newer ones. No level is ever lowered.
+//! Feature levels pin the protocol and format versions that the cluster uses, even if its binaries
+//! support newer ones. No level is ever lowered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,16 +34,16 @@ use crate::wire::{
     to_str_bytes,
 };
 
-/// The advice if the cluster refuses new feature levels.
-pub const BLOCKED: &str = "all registered brokers and controllers must run the new version; remove a broker that is gone for good with `kafka-cluster.sh unregister --id N` on a host";
-/// The feature that lets voters change. It is raised in a request of its own, after the others.
-const VOTERS: &str = "kraft.version";
-/// The protocol's number for raising a feature.
+/// The help text if the cluster rejects new feature levels.
+pub const UPGRADE_BLOCKED_HELP: &str = "all registered brokers and controllers must run the new version; remove a broker that is gone for good with `kafka-cluster.sh unregister --id N` on a host";
+/// The feature that enables a dynamic quorum. It is raised in a separate request, after the others.
+const KRAFT_VERSION_FEATURE: &str = "kraft.version";
+/// The `UpdateFeatures` upgrade type for raising a feature.
 const UPGRADE: i8 = 1;
 /// After how many milliseconds without a fetch an observer counts as stopped.
-const STOPPED: i64 = 60_000;
-/// The protocol's number for the endpoints of brokers, not of controllers.
-const BROKERS: i8 = 1;
+const OBSERVER_TIMEOUT_MS: i64 = 60_000;
+/// The `DescribeCluster` endpoint type that lists brokers rather than controllers.
+const BROKER_ENDPOINT_TYPE: i8 = 1;
 
 #[async_trait]
 impl FeatureUpgrade for KafkaDriver {
@@ -84,7 +84,7 @@ impl FeatureLevels {
     }
 }
 
-/// The feature levels that are in force in the cluster, and the highest that one node supports.
+/// The cluster's finalized feature levels, and the highest levels that one node supports.
 #[derive(Debug, Clone, Default)]
 struct ClusterFeatures {
     finalized: FeatureLevels,
@@ -92,9 +92,9 @@ struct ClusterFeatures {
 }
 
 impl From<ApiVersionsResponse> for ClusterFeatures {
-    fn from(answer: ApiVersionsResponse) -> Self {
-        let finalized = answer.finalized_features.iter();
-        let supported = answer.supported_features.iter();
+    fn from(response: ApiVersionsResponse) -> Self {
+        let finalized = response.finalized_features.iter();
+        let supported = response.supported_features.iter();
         Self {
             finalized: FeatureLevels(
                 finalized
@@ -116,8 +116,8 @@ fn versions_request() -> ApiVersionsRequest {
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
 }
 
-/// Lists the changes that raise features to `to`. Fails, and names all such nodes, if one is
-/// unknown, silent or too old.
+/// Lists the changes that raise features to `to`. Fails with a list of all nodes that are not in
+/// the inventory, do not respond, or are too old.
 async fn plan_raise(
     driver_request: DriverRequest<'_>,
     to: &str,
@@ -147,11 +147,13 @@ async fn plan_raise(
             driver_request.service,
             behind.join("; ")
         );
-        return Err(Problem::new(ErrorCode::FinalizeRefused, cause).with_help(BLOCKED));
+        return Err(Problem::new(ErrorCode::FinalizeRefused, cause).with_help(UPGRADE_BLOCKED_HELP));
     }
 
-    let (voters, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
-        above.0.into_iter().partition(|(name, _)| name == VOTERS);
+    let (voters, others): (BTreeMap<_, _>, BTreeMap<_, _>) = above
+        .0
+        .into_iter()
+        .partition(|(name, _)| name == KRAFT_VERSION_FEATURE);
     Ok([others, voters]
         .into_iter()
         .filter(|part| !part.is_empty())
@@ -195,7 +197,7 @@ async fn nodes_that_lack_levels(
     answers.into_iter().flatten().collect()
 }
 
-/// Describes a node that does not answer or lacks one of the levels; `None` if it supports all.
+/// Describes a node that does not respond or lacks one of the levels; `None` if it supports all.
 async fn check_node(
     client: &KafkaClient,
     role: &str,
@@ -208,7 +210,9 @@ async fn check_node(
         .send_to_endpoint(&endpoint, &versions_request(), i16::MAX)
         .await
     {
-        Ok(answer) => describe_unsupported(&ClusterFeatures::from(answer).supported, wanted, &who),
+        Ok(response) => {
+            describe_unsupported(&ClusterFeatures::from(response).supported, wanted, &who)
+        }
         Err(error) => Some(format!("{who} does not answer: {error}")),
     }
 }
@@ -220,19 +224,19 @@ fn describe_unsupported(
 ) -> Option<String> {
     let above = wanted.higher_than(supported);
     let (name, to) = above.0.first_key_value()?;
-    let most = supported.level_of(name);
-    Some(format!("{who} supports {name} only up to {most}, not {to}"))
+    let max = supported.level_of(name);
+    Some(format!("{who} supports {name} only up to {max}, not {to}"))
 }
 
-/// Describes registered brokers, alive or dead, that are not in the inventory; none if the cluster
-/// can't say. Versions that do not list dead brokers leave that to the controllers, which refuse
-/// the new levels.
+/// Describes registered brokers, alive or dead, that are not in the inventory; empty if the request
+/// fails. Kafka versions that do not list fenced brokers leave this check to the controllers, which
+/// reject the new levels.
 async fn unknown_brokers(client: &KafkaClient, driver_request: DriverRequest<'_>) -> Vec<String> {
     let request = DescribeClusterRequest::default()
-        .with_endpoint_type(BROKERS)
+        .with_endpoint_type(BROKER_ENDPOINT_TYPE)
         .with_include_fenced_brokers(true);
-    let answer = match client.send_to_any(&request).await {
-        Ok(answer) => answer,
+    let response = match client.send_to_any(&request).await {
+        Ok(response) => response,
         Err(error) => {
             debug!(%error, "could not list the registered brokers");
             return Vec::new();
@@ -240,7 +244,7 @@ async fn unknown_brokers(client: &KafkaClient, driver_request: DriverRequest<'_>
     };
 
     let expected_ids = expected_broker_ids(driver_request);
-    answer
+    response
         .brokers
         .iter()
         .filter(|broker| !expected_ids.contains(&broker.broker_id.0))
@@ -288,14 +292,14 @@ pub async fn apply_levels(
         }
     }
 
-    // The brokers hear of it from the controllers' log.
+    // The brokers learn the new levels from the metadata log.
     let describe_timeout = || "some brokers do not know the new feature levels yet".to_owned();
     let ids = expected_broker_ids(driver_request);
     client
         .poll_until_found(client.timeout() * 3, describe_timeout, || async {
             for id in &ids {
-                let answer = client.send_to_broker(*id, &versions_request()).await?;
-                let known = ClusterFeatures::from(answer).finalized;
+                let response = client.send_to_broker(*id, &versions_request()).await?;
+                let known = ClusterFeatures::from(response).finalized;
                 if !levels.higher_than(&known).0.is_empty() {
                     return Ok(None);
                 }
@@ -319,21 +323,21 @@ fn update_request(client: &KafkaClient, levels: &FeatureLevels) -> UpdateFeature
 
 /// Returns why the controllers refuse the levels in a dry run, which leaves out `kraft.version`.
 ///
-/// A refusal that blames a departed controller does not count, since [`apply_levels`] gets past it.
-/// Nor does one that can't be judged without the state of the quorum.
+/// A rejection that names a departed controller is ignored, since [`apply_levels`] works around it.
+/// So is any rejection while the state of the quorum is unavailable.
 async fn controller_refusal(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
     levels: &FeatureLevels,
 ) -> Option<String> {
     let mut remaining = levels.clone();
-    remaining.0.remove(VOTERS);
+    remaining.0.remove(KRAFT_VERSION_FEATURE);
     if remaining.0.is_empty() {
         return None;
     }
 
-    let asked = update_request(client, &remaining).with_validate_only(true);
-    let refused = send_update(client, &asked).await.err()?.to_string();
+    let request = update_request(client, &remaining).with_validate_only(true);
+    let refused = send_update(client, &request).await.err()?.to_string();
 
     let quorum = controllers::describe_quorum(driver_request)
         .await
@@ -345,16 +349,16 @@ async fn controller_refusal(
 }
 
 async fn send_update(client: &KafkaClient, request: &UpdateFeaturesRequest) -> Result<()> {
-    let check_answer = |answer: UpdateFeaturesResponse| {
-        let message = answer.error_message.as_deref();
-        check_error_code("the features", answer.error_code, message)?;
-        check_refusals(answer.results.iter().map(|one| {
-            let message = one.error_message.as_deref();
-            BrokerRefusal::from_code(one.feature.to_string(), one.error_code, message)
+    let check_response = |response: UpdateFeaturesResponse| {
+        let message = response.error_message.as_deref();
+        check_error_code("the features", response.error_code, message)?;
+        check_refusals(response.results.iter().map(|result| {
+            let message = result.error_message.as_deref();
+            BrokerRefusal::from_code(result.feature.to_string(), result.error_code, message)
         }))
     };
     client
-        .send_to_controller(request, i16::MAX, check_answer)
+        .send_to_controller(request, i16::MAX, check_response)
         .await
 }
 
@@ -368,8 +372,8 @@ fn refused_for_controller(refusal: &str) -> Option<i32> {
         .flatten()
 }
 
-/// Whether a controller is gone for good: no instance of the service, without a vote, and silent
-/// for a minute.
+/// Whether a controller is gone for good: it is no instance of the service, is no voter, and has
+/// not fetched for a minute.
 fn is_departed_controller(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
@@ -386,10 +390,10 @@ fn is_departed_controller(
     // for some minutes.
     let now = quorum.leader.and_then(|leader| quorum.voter(leader));
     let now = now.map_or(i64::MAX, |leader| leader.last_caught_up);
-    let mut readers = quorum.observers.iter();
-    let reads = readers.any(|reader| reader.id == id && now - reader.last_fetch < STOPPED);
-
-    !node_ids(all).contains(&id) && quorum.voter(id).is_none() && !reads
+    let mut observers = quorum.observers.iter();
+    let is_fetching = observers
+        .any(|observer| observer.id == id && now - observer.last_fetch < OBSERVER_TIMEOUT_MS);
+    !node_ids(all).contains(&id) && quorum.voter(id).is_none() && !is_fetching
 }
 
 /// Registers a controller that is gone for good as supporting the current features, so that it
@@ -418,9 +422,9 @@ async fn reregister_departed_controller(
         .with_controller_id(id)
         .with_incarnation_id(uuid::Uuid::new_v4())
         .with_features(features.collect());
-    let answer = voters::send_to_active_controller(driver_request, quorum, &request).await?;
+    let response = voters::send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the registration of controller {id}, which is gone");
-    check_error_code(what, answer.error_code, answer.error_message.as_deref())
+    check_error_code(what, response.error_code, response.error_message.as_deref())
 }
 
 #[cfg(test)]
@@ -451,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_is_named_in_a_refusal_is_found() {
+    fn controller_id_is_parsed_from_rejection() {
         let named = "Invalid update version 1 for feature group.version. Controller 3002 does not support this feature.";
         assert_eq!(refused_for_controller(named), Some(3002));
         let range = "Controller 3002 does not support versions above 21";
@@ -488,11 +492,11 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_can_t_follow_is_named() {
+    fn node_with_unsupported_level_is_reported() {
         let wanted = levels("metadata.version=27");
-        let told = describe_unsupported(&levels("metadata.version=21"), &wanted, "broker 3");
+        let problem = describe_unsupported(&levels("metadata.version=21"), &wanted, "broker 3");
         let why = "broker 3 supports metadata.version only up to 21, not 27";
-        assert_eq!(told.as_deref(), Some(why));
+        assert_eq!(problem.as_deref(), Some(why));
         assert_eq!(
             describe_unsupported(&levels("metadata.version=28"), &wanted, "broker 3"),
             None

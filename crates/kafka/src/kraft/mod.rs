@@ -1,5 +1,4 @@
-//! The controllers of a cluster without ZooKeeper: whether they are in sync, which of them have a
-//! vote, and the feature levels that they keep.
+//! KRaft controllers: their health, the quorum's voters, and the cluster's feature levels.
 
 pub(crate) mod controllers;
 pub(crate) mod features;

@@ -21,35 +21,35 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, ProbeAnswer, VoterStatus, Voters};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan_model::InstanceView;
-use sdtd_plan_model::service_change::VoterChange;
+use sdtd_plan_model::{InstanceView, VoterChange};
 
 use super::controllers::{
-    CONTROLLER, LAGS, controller_endpoint, describe_lagging, describe_quorum, is_controller,
+    CONTROLLER, MAX_VOTER_LAG_MS, controller_endpoint, describe_lagging, describe_quorum,
+    is_controller,
 };
 use crate::admin::{ControllerQuorum, QuorumMember as Voter};
 use crate::driver::KafkaDriver;
-use crate::members::{member_id, missing_number, node_id};
+use crate::members::{member_id, missing_node_id, node_id};
 use crate::wire::{
     BrokerEndpoint, BrokerError, ConnectionPool, KafkaRequest, Result, check_error_code,
     to_str_bytes,
 };
 
-/// How long to wait for a change of voters: another may be under way, or a new voter still catching
-/// up.
-const CHANGED: Duration = Duration::from_secs(120);
-/// How long the active controller may take for one request, which it answers once the new list is
+/// The timeout for a change of voters. Another change may be in progress, or a new voter may still
+/// be catching up.
+const VOTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The timeout of one request to the active controller, which responds once the new voter set is
 /// committed.
-const COMMITTED: Duration = Duration::from_secs(30);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Errors which mean that the change was made already, or that the quorum has changed in the
 /// meantime.
-const BY_NOW: [ResponseError; 3] = [
+const STALE_QUORUM_ERRORS: [ResponseError; 3] = [
     ResponseError::DuplicateVoter,
     ResponseError::VoterNotFound,
     ResponseError::InvalidVoterKey,
 ];
-/// The pause between two checks.
-const PAUSE: Duration = Duration::from_millis(250);
+/// The interval between polls of the quorum's state.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[async_trait]
 impl Voters for KafkaDriver {
@@ -126,7 +126,8 @@ fn find_directory_of_moved_voter(
 /// Whether a voter's address may be updated by a request.
 ///
 /// Since Kafka 4.1, the active controller crashes on a request that names itself
-/// (`UpdateVoterHandler`). It needs none: these versions list their own address when they start.
+/// (`UpdateVoterHandler`). No request is needed: these versions update their own address at
+/// startup.
 fn can_be_updated(quorum: &ControllerQuorum, member: &InstanceView) -> bool {
     node_id(member) != quorum.leader || member.version.starts_with("3.")
 }
@@ -138,8 +139,8 @@ fn has_static_voters(quorum: &ControllerQuorum) -> bool {
     quorum.voters.iter().all(|voter| voter.directory.is_none())
 }
 
-/// Whether a controller has a vote with its present directory, rather than with one that was
-/// emptied since.
+/// Whether a controller is a voter with its current directory ID, rather than with the ID of a
+/// directory that has since been wiped.
 fn has_vote(quorum: &ControllerQuorum, id: i32) -> bool {
     let voter = quorum.voter(id);
     voter.is_some_and(|voter| observer_in_place_of(quorum, voter).is_none())
@@ -156,7 +157,7 @@ fn observer_in_place_of<'a>(quorum: &'a ControllerQuorum, voter: &Voter) -> Opti
 /// Probes whether the controller is in sync with the active one, with or without a vote.
 pub async fn probe_follows_leader(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
 
     let quorum = describe_quorum(driver_request).await?;
@@ -165,7 +166,7 @@ pub async fn probe_follows_leader(driver_request: DriverRequest<'_>) -> Result<P
     }
 
     Ok(match quorum.observer(id) {
-        Some((_, Some(behind))) if behind <= LAGS => {
+        Some((_, Some(behind))) if behind <= MAX_VOTER_LAG_MS => {
             ProbeAnswer::Yes(Some("it is a follower".to_owned()))
         }
         Some(_) => ProbeAnswer::NotYet(format!("controller {id} has not caught up yet")),
@@ -197,7 +198,7 @@ pub async fn apply_voter_change(
 
     let start = Instant::now();
     let mut why = String::new();
-    while start.elapsed() < CHANGED {
+    while start.elapsed() < VOTER_CHANGE_TIMEOUT {
         let done = match describe_quorum(driver_request).await {
             Ok(quorum) => match next_voter_step(&quorum, id, goal) {
                 VoterChangeStep::Done => {
@@ -232,26 +233,28 @@ pub async fn apply_voter_change(
         // The leader may have changed, or the change may be complete: the next round finds out.
         match done {
             Ok(()) => {}
-            Err(error) if error.is_retriable() || error.is_refused_only_with(&BY_NOW) => {
+            Err(error)
+                if error.is_retriable() || error.is_refused_only_with(&STALE_QUORUM_ERRORS) =>
+            {
                 debug!(controller = id, %error, "trying the change of voters again");
                 why = error.to_string();
             }
             Err(error) => return Err(error),
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     Err(BrokerError::NotYet {
         what: why,
-        after: CHANGED,
+        after: VOTER_CHANGE_TIMEOUT,
     })
 }
 
-/// Whether a controller is to have a vote.
+/// Whether a controller should be a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum VoteGoal {
-    /// It is to have one.
+    /// The controller should be a voter.
     Voter,
-    /// It is to have none.
+    /// The controller should not be a voter.
     NoVote,
 }
 
@@ -270,7 +273,7 @@ fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterC
         return VoterChangeStep::Done;
     }
 
-    // The other voters must be in sync, since they carry the change.
+    // The other voters must be in sync, since they commit the change.
     let other_ids: Vec<i32> = quorum
         .voters
         .iter()
@@ -293,7 +296,7 @@ fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterC
     }
 
     match quorum.observer(id) {
-        Some((new, Some(behind))) if behind <= LAGS => match new.directory {
+        Some((new, Some(behind))) if behind <= MAX_VOTER_LAG_MS => match new.directory {
             Some(directory) => VoterChangeStep::Add(id, directory),
             None => {
                 VoterChangeStep::Wait(format!("the directory id of controller {id} is unknown"))
@@ -319,18 +322,18 @@ async fn add_voter(
     });
     let request = AddRaftVoterRequest::default()
         .with_cluster_id(None)
-        .with_timeout_ms(to_millis(COMMITTED))
+        .with_timeout_ms(to_millis(COMMIT_TIMEOUT))
         .with_voter_id(id)
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory))
         .with_listeners(listeners.collect());
 
-    let answer = send_to_active_controller(driver_request, quorum, &request).await?;
+    let response = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the vote of controller {id}");
-    check_error_code(what, answer.error_code, answer.error_message.as_deref())
+    check_error_code(what, response.error_code, response.error_message.as_deref())
 }
 
-/// Requests that the quorum list a voter with its present address.
-/// Kafka 4.1 does so itself when the voter starts, 3.9 does not.
+/// Updates a voter's address in the quorum. Kafka 4.1 does so itself when the voter starts; 3.9
+/// does not.
 async fn update_voter(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
@@ -355,9 +358,9 @@ async fn update_voter(
         .with_listeners(listeners.collect())
         .with_k_raft_version_feature(versions);
 
-    let answer = send_to_active_controller(driver_request, quorum, &request).await?;
+    let response = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the address of controller {id}");
-    check_error_code(what, answer.error_code, None)
+    check_error_code(what, response.error_code, None)
 }
 
 async fn remove_voter(
@@ -371,9 +374,9 @@ async fn remove_voter(
         .with_voter_id(id)
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory));
 
-    let answer = send_to_active_controller(driver_request, quorum, &request).await?;
+    let response = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the removal of voter {id}");
-    check_error_code(what, answer.error_code, answer.error_message.as_deref())
+    check_error_code(what, response.error_code, response.error_message.as_deref())
 }
 
 /// Sends a request to the active controller, even if that is a leaving member.
@@ -393,7 +396,7 @@ pub(crate) async fn send_to_active_controller<R: KafkaRequest>(
         .find(|m| m.number == number)
         .ok_or(BrokerError::NoLeader)?;
 
-    let pool = ConnectionPool::new(Arc::clone(driver_request.dialer), COMMITTED * 2);
+    let pool = ConnectionPool::new(Arc::clone(driver_request.dialer), COMMIT_TIMEOUT * 2);
     pool.send(&controller_endpoint(leader), request, i16::MAX)
         .await
 }
@@ -420,8 +423,9 @@ mod tests {
 
     use super::*;
 
-    /// A reader: its id, its directory, and when it last had all; the leader had it at 10,000.
-    fn reader((id, directory, caught_up): (i32, u8, i64)) -> Voter {
+    /// Builds a quorum member from its ID, its directory, and when it last caught up. The leader's
+    /// time is 10,000.
+    fn quorum_member((id, directory, caught_up): (i32, u8, i64)) -> Voter {
         Voter {
             id,
             directory: (directory > 0).then_some([directory; 16]),
@@ -436,14 +440,14 @@ mod tests {
             leader: Some(1),
             epoch: 7,
             high_watermark: 0,
-            voters: voters.iter().copied().map(reader).collect(),
-            observers: observers.iter().copied().map(reader).collect(),
+            voters: voters.iter().copied().map(quorum_member).collect(),
+            observers: observers.iter().copied().map(quorum_member).collect(),
             endpoints: BTreeMap::new(),
         }
     }
 
     #[test]
-    fn a_vote_is_given_once_all_have_what_the_leader_has() {
+    fn voter_is_added_once_all_have_caught_up() {
         let one = [(1, 1, 10_000)];
         let joins = |observers: &[_]| next_voter_step(&quorum(&one, observers), 2, VoteGoal::Voter);
         assert_eq!(joins(&[(2, 2, 9_900)]), VoterChangeStep::Add(2, [2; 16]));
@@ -471,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_is_taken_while_the_others_are_whole_and_never_the_last() {
+    fn voter_is_removed_only_if_others_exist_and_are_in_sync() {
         let three = quorum(&[(1, 1, 10_000), (2, 2, 9_900), (3, 3, 9_900)], &[]);
         assert_eq!(
             next_voter_step(&three, 3, VoteGoal::NoVote),
@@ -503,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_was_emptied_gives_its_old_vote_up_before_it_gets_a_new_one() {
+    fn wiped_voter_is_removed_before_it_is_added_again() {
         let voters = [(1, 1, 10_000), (2, 2, 2_000), (3, 3, 9_900)];
         let emptied = quorum(&voters, &[(2, 9, 9_900)]);
         assert!(!has_vote(&emptied, 2));
@@ -516,7 +520,7 @@ mod tests {
             next_voter_step(&after, 2, VoteGoal::Voter),
             VoterChangeStep::Add(2, [9; 16])
         );
-        // A reader that is long gone is nobody.
+        // A stale observer with the same node ID is ignored.
         let old = quorum(&[(1, 1, 10_000), (2, 2, 9_900)], &[(2, 9, 5_000)]);
         assert_eq!(
             next_voter_step(&old, 2, VoteGoal::Voter),
@@ -533,7 +537,7 @@ mod tests {
             address: address.to_owned(),
             local_address: String::new(),
             outside: None,
-            ports: indexmap::IndexMap::from([(CONTROLLER.to_owned(), 9093)]),
+            ports: [(CONTROLLER.to_owned(), 9093)].into(),
             version: String::new(),
             unit: String::new(),
             user: None,
@@ -583,7 +587,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_of_a_static_quorum_stay() {
+    fn static_quorum_cannot_change() {
         let quorum = quorum(&[(1, 0, 10_000), (2, 0, 9_900)], &[(3, 3, 10_000)]);
         assert!(has_static_voters(&quorum));
         assert!(matches!(

@@ -1,8 +1,9 @@
-//! The client of producers, consumers and the collector, for which a frozen broker delays no other.
+//! The client of producers, consumers and the collector. A frozen broker does not delay requests to
+//! other brokers.
 //!
-//! Unlike a [`KafkaClient`], it does not wait for one broker to time out before it asks the next. And
-//! it keeps the addresses of the inventory while they work. The metadata only tell it of brokers that
-//! were added since, or that have moved to another host.
+//! Unlike a [`KafkaClient`], this client does not wait for one broker to time out before it tries
+//! the next. It also keeps the inventory's addresses as long as they work, and uses advertised
+//! addresses only for brokers that were added since, or that have moved to another host.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,42 +24,42 @@ use super::requests::READ_UNCOMMITTED;
 use crate::admin::{ClusterMetadata, GroupOffsets, KafkaClient, metadata_request};
 use crate::wire::{BrokerEndpoint, BrokerError, ConnectionPool, KafkaRequest, Result};
 
-/// The time limit of a request that a broker answers from memory.
-const QUICK_REQUEST: Duration = Duration::from_secs(5);
-/// How long a broker may take before the next one gets the same question ("hedged requests", Dean
-/// and Barroso 2013).
+/// The timeout of a request that a broker serves from memory.
+const QUICK_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for a broker before the same request goes to the next one too ("hedged
+/// requests", Dean and Barroso 2013).
 const HEDGE_DELAY: Duration = Duration::from_millis(200);
-/// The pause before a failed request is sent again.
+/// The backoff before a failed request is retried.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// For each partition, its end offset and the offset after its newest message at that time.
 pub(super) type MessageEnds = BTreeMap<TopicPartition, (i64, i64)>;
 
-/// Where a broker is asked.
+/// A broker's address, and whether the broker responds there.
 struct KnownBroker {
     endpoint: BrokerEndpoint,
-    /// Whether the last request got no answer there.
-    is_silent: bool,
+    /// Whether the last request to this address failed with a transport error.
+    is_unresponsive: bool,
 }
 
 impl KnownBroker {
     fn new(host: &str, port: u16) -> Self {
         Self {
             endpoint: BrokerEndpoint::new(host, port),
-            is_silent: false,
+            is_unresponsive: false,
         }
     }
 }
 
-/// A client that asks one broker, or the first that answers. Clones share the connections.
+/// A client that sends to one broker, or hedges across all. Clones share the connections.
 #[derive(Clone)]
 pub(crate) struct MessagingClient {
     pool: Arc<ConnectionPool>,
     brokers: Arc<Mutex<BTreeMap<i32, KnownBroker>>>,
-    /// Rotates the broker that is asked first, so that one with outdated metadata is not asked for
-    /// ever.
+    /// Rotates the broker that is tried first, so that a broker with stale metadata is not used
+    /// forever.
     turn: Arc<AtomicUsize>,
-    /// What was last found in the partitions of each broker.
+    /// The cached message ends of each broker's partitions, by broker ID.
     message_ends: Arc<Mutex<BTreeMap<i32, MessageEnds>>>,
     /// The isolation level of offset lookups. With `READ_COMMITTED`, a partition ends before its
     /// first open transaction.
@@ -66,10 +67,10 @@ pub(crate) struct MessagingClient {
 }
 
 impl MessagingClient {
-    /// Creates a client for these brokers, with 5 s for a request. It connects to each broker when
-    /// it first needs it.
+    /// Creates a client for these brokers, with a 5 s request timeout. Connections are opened
+    /// lazily.
     pub fn new(dialer: Arc<dyn Dialer>, brokers: &[BrokerAddress]) -> Self {
-        let timeout = QUICK_REQUEST * dialer.patience();
+        let timeout = QUICK_REQUEST_TIMEOUT * dialer.patience();
         let brokers = brokers
             .iter()
             .map(|broker| (broker.id, KnownBroker::new(&broker.address, broker.port)));
@@ -82,7 +83,7 @@ impl MessagingClient {
         }
     }
 
-    /// Returns a copy with separate connections and another time limit, for long requests such as
+    /// Returns a copy with separate connections and another timeout, for long requests such as
     /// fetches.
     pub fn with_own_connections(&self, timeout: Duration) -> Self {
         Self {
@@ -131,7 +132,7 @@ impl MessagingClient {
         let endpoint = self.endpoint_of(broker)?;
         let sent = self.pool.send(&endpoint, request, max_version).await;
         if let Some(known) = self.lock_brokers().get_mut(&broker) {
-            known.is_silent = sent.as_ref().is_err_and(BrokerError::is_transport_error);
+            known.is_unresponsive = sent.as_ref().is_err_and(BrokerError::is_transport_error);
         }
         sent
     }
@@ -139,7 +140,7 @@ impl MessagingClient {
     /// Calls `ask` for one more broker every 200 ms, and returns the first success.
     ///
     /// # Errors
-    /// [`BrokerError::NoBroker`] if all fail, or the first refusal for lack of permissions.
+    /// [`BrokerError::NoBroker`] if all brokers fail, or the first authorization error.
     pub async fn ask_any<T, F: Future<Output = Result<T>>>(
         &self,
         ask: impl Fn(i32) -> F,
@@ -149,19 +150,19 @@ impl MessagingClient {
         brokers.rotate_left(first);
 
         let mut attempts = FuturesUnordered::new();
-        for (place, broker) in (0..).zip(brokers) {
-            let answer = ask(broker);
+        for (index, broker) in (0..).zip(brokers) {
+            let response = ask(broker);
             attempts.push(async move {
-                tokio::time::sleep(HEDGE_DELAY * place).await;
-                answer.await
+                tokio::time::sleep(HEDGE_DELAY * index).await;
+                response.await
             });
         }
 
         let mut failures = Vec::new();
-        while let Some(answer) = attempts.next().await {
-            match answer {
-                Ok(answer) => return Ok(answer),
-                // All brokers have the same permissions.
+        while let Some(response) = attempts.next().await {
+            match response {
+                Ok(response) => return Ok(response),
+                // All brokers enforce the same ACLs, so trying another one is pointless.
                 Err(error) if error.code() == ErrorCode::ClientRefused => return Err(error),
                 Err(error) => failures.push(error),
             }
@@ -169,22 +170,25 @@ impl MessagingClient {
         Err(BrokerError::NoBroker(failures))
     }
 
-    /// Fetches the metadata of these topics, or of all, from the first broker that answers.
-    /// New and silent brokers are from now on asked at the addresses in it.
+    /// Fetches the metadata of these topics, or of all, from the first broker that responds. New
+    /// and unresponsive brokers are from now on contacted at their advertised addresses.
     pub async fn fetch_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
         let request = metadata_request(topics);
         let metadata = ClusterMetadata::from(self.ask_any_broker(&request, i16::MAX).await?);
 
         let mut brokers = self.lock_brokers();
         for listed in &metadata.brokers {
-            if brokers.get(&listed.id).is_none_or(|known| known.is_silent) {
+            if brokers
+                .get(&listed.id)
+                .is_none_or(|known| known.is_unresponsive)
+            {
                 brokers.insert(listed.id, KnownBroker::new(&listed.host, listed.port));
             }
         }
         Ok(metadata)
     }
 
-    /// Finds a broker that answers, and returns a new client that has it as its bootstrap server.
+    /// Finds a broker that responds, and returns a new client that has it as its bootstrap server.
     pub async fn admin_client(&self) -> Result<KafkaClient> {
         let request = &metadata_request(Some(&[]));
         let live = self
@@ -198,7 +202,7 @@ impl MessagingClient {
         Ok(KafkaClient::new(self.pool.dialer(), bootstrap))
     }
 
-    /// Fetches the bytes that each topic takes on a broker's disks.
+    /// Fetches the size in bytes of each topic on a broker's disks.
     pub async fn fetch_topic_sizes(&self, broker: i32) -> Result<BTreeMap<String, u64>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
         let response = self.send_to_broker(broker, &request, i16::MAX).await?;
@@ -234,8 +238,8 @@ impl GroupOffsets for MessagingClient {
     }
 }
 
-/// Repeats `attempt` for `timeout` while it fails for a temporary reason. `what` names it in the
-/// debug log.
+/// Retries `attempt` for up to `timeout` while it fails with a retriable error. `what` names the
+/// operation in the debug log.
 pub(super) async fn retry_temporary_errors<T, F: Future<Output = Result<T>>>(
     what: &'static str,
     timeout: Duration,

@@ -2,15 +2,15 @@
 //!
 //! 1. Each broker has at most one request in flight, so memory does not grow with the rate of
 //!    messages.
-//! 2. Unless the consumer follows, it stops fetching at the end that a partition had in the first
-//!    response.
-//! 3. An offset is committed only after the sink has delivered the messages before it: at least
-//!    once.
+//! 2. Unless the consumer follows the topic, it stops at the end offset that each partition had in
+//!    the first response.
+//! 3. An offset is committed only after the sink has delivered the messages before it
+//!    (at-least-once delivery).
 //! 4. A partition that stays unavailable is reported; the others are still read.
-//! 5. So are offsets behind an open transaction: at the end, or while following once it has been
-//!    open for the time limit.
-//! 6. If a partition has lost messages that were read, the consumer goes back to where the new ones
-//!    begin (`read_history`).
+//! 5. Offsets hidden behind an open transaction are reported too: at the end, or, while following,
+//!    once the transaction has been open for the timeout.
+//! 6. If a partition was truncated below the consumer's position, the consumer rewinds to the point
+//!    of divergence (`read_history`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -34,24 +34,25 @@ use super::group_membership::{AssignedOffsets, Delivered, GroupMembership, is_te
 use super::partition_leaders::PartitionLeaders;
 use super::read_history::{MessageMark, ReadHistory, Refetched, Validation};
 use super::record_batches::BatchReader;
-use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, waiting_fetch_request};
+use super::requests::{FETCH_BYTES, MAX_VERSION_BY_NAME, READ_COMMITTED, waiting_fetch_request};
 use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
 
-/// How long a broker holds back a request while it has no new messages.
+/// How long a broker may wait for new messages before it responds (`fetch.max.wait.ms`).
 const FETCH_WAIT_MS: i32 = 200;
-/// How long a response is passed to a slow sink before offsets are committed; the rest is fetched
-/// again.
-const DELIVERY_TIME: Duration = Duration::from_secs(1);
+/// How long the messages of one response are delivered to a slow sink before offsets are committed;
+/// the rest is fetched again.
+const MAX_DELIVERY_TIME: Duration = Duration::from_secs(1);
 
-/// A pause between two responses in which the brokers may have restarted unnoticed.
+/// After a longer gap between two responses, the consumer checks for log truncation: the brokers
+/// may have restarted unnoticed.
 const MAX_UNCHECKED_PAUSE: Duration = Duration::from_secs(5);
 
-/// What a consumer does if the offset that it wants does not exist.
+/// What a consumer does if its offset is out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MissingOffset {
-    /// It continues at the nearest offset that exists, and says so in a note.
+    /// Continue at the nearest valid offset, and report that in a note.
     Skip,
-    /// It fails.
+    /// Fail with an error.
     Fail,
 }
 
@@ -114,7 +115,7 @@ enum NextRead {
 struct ReadFailure {
     since: Instant,
     cause: String,
-    /// Whether it has lasted for the time limit.
+    /// Whether the failure has lasted longer than the timeout.
     is_overdue: bool,
 }
 
@@ -123,32 +124,34 @@ struct PartitionCursor {
     next: NextRead,
     /// The offset at which reading ends; unknown before the first response, and while following.
     end: Option<i64>,
-    /// The end of the log at that time, which is later if a transaction was open.
+    /// The high watermark in the first response. It is beyond `end` if a transaction was open.
     log_end: Option<i64>,
-    /// While following: the offset at which an open transaction holds it up, and since when. The
-    /// time is `None` once that was reported.
+    /// While following: the offset at which an open transaction blocks the consumer, and since
+    /// when. The time is `None` once the transaction was reported.
     held_up: Option<(i64, Option<Instant>)>,
     /// Whether a response of `last_leader` is awaited.
     is_in_flight: bool,
-    /// The broker that was asked last.
+    /// The broker to which the last request was sent.
     last_leader: Option<i32>,
     failure: Option<ReadFailure>,
     history: ReadHistory,
     /// When the last response without an error was handled.
-    answered_at: Instant,
+    last_success_at: Instant,
 }
 
 impl PartitionCursor {
-    /// Returns what to ask the leader for: a message of the history while that is validated.
+    /// Returns what to request from the leader next. During a truncation check, this is a message
+    /// from the read history.
     fn next_request(&mut self) -> NextRead {
-        if self.failure.is_some() || self.answered_at.elapsed() > MAX_UNCHECKED_PAUSE {
+        if self.failure.is_some() || self.last_success_at.elapsed() > MAX_UNCHECKED_PAUSE {
             self.history.begin_validation();
         }
         let refetched = self.history.offset_to_refetch();
         refetched.map_or(self.next, NextRead::Fetch)
     }
 
-    /// Takes the answer to a request of a validation. Returns a note if the partition was truncated.
+    /// Handles the result of a refetch during a truncation check. Returns a note if the partition
+    /// was truncated.
     fn validate(&mut self, id: &TopicPartition, refetched: Refetched) -> Option<String> {
         let NextRead::Fetch(offset) = self.next else {
             return None;
@@ -166,19 +169,20 @@ impl PartitionCursor {
         }
     }
 
-    /// Continues at an offset that was looked up. Returns a note if it is not the wanted one.
+    /// Continues at an offset that was looked up. Returns a note if it differs from the requested
+    /// offset.
     fn continue_at(&mut self, id: &TopicPartition, found: i64, is_member: bool) -> Option<String> {
         let wanted = std::mem::replace(&mut self.next, NextRead::Fetch(found));
         match wanted {
             NextRead::Rewind { offset, .. } if found < offset => {
                 Some(describe_truncation(id, offset, found))
             }
-            // The marks have only expired.
+            // No truncation: retention has merely deleted the marked messages.
             NextRead::Rewind { offset, .. } => {
                 self.next = NextRead::Fetch(offset);
                 None
             }
-            // Another client has committed it, so nothing tells where the new messages begin.
+            // Another client committed this offset, so the point of divergence is unknown.
             NextRead::Lookup(LogPosition::Offset(offset)) if is_member && found < offset => {
                 self.next = NextRead::Lookup(LogPosition::Start);
                 Some(format!(
@@ -197,7 +201,7 @@ impl PartitionCursor {
         self.last_leader.filter(|_| self.is_in_flight)
     }
 
-    /// Whether the partition was read to its end, or has been unavailable for the time limit.
+    /// Whether the partition was read to its end, or has been unavailable for the timeout.
     fn is_finished(&self) -> bool {
         matches!((self.next, self.end), (NextRead::Fetch(next), Some(end)) if next >= end)
             || self
@@ -206,16 +210,16 @@ impl PartitionCursor {
                 .is_some_and(|failure| failure.is_overdue)
     }
 
-    /// Notes that an open transaction holds the partition up at `offset`. Returns `true` once, when
-    /// that has lasted for `limit`.
+    /// Records that an open transaction blocks the partition at `offset`. Returns `true` once, when
+    /// the block has lasted for `limit`.
     fn is_due_to_report_hold_up(&mut self, offset: i64, limit: Duration) -> bool {
         self.held_up.take_if(|(at, _)| *at != offset);
         let (_, since) = self.held_up.get_or_insert((offset, Some(Instant::now())));
         since.take_if(|since| since.elapsed() >= limit).is_some()
     }
 
-    /// Stores the cause of a failed read; the failure counts as begun `took` ago, unless an earlier
-    /// one still lasts.
+    /// Stores the cause of a failed read. The failure is dated `took` ago, unless an earlier
+    /// failure is still ongoing.
     fn record_failure(&mut self, took: Duration, cause: String) {
         match &mut self.failure {
             Some(failure) => failure.cause = cause,
@@ -230,8 +234,8 @@ impl PartitionCursor {
     }
 }
 
-/// The answer of a leader about one partition: a looked-up offset, or fetched records.
-enum PartitionAnswer {
+/// A leader's result for one partition: a looked-up offset, or fetched records.
+enum PartitionResult {
     Offset(i64),
     Records(Box<PartitionData>),
 }
@@ -240,16 +244,16 @@ enum PartitionAnswer {
 struct LeaderResponse {
     broker: i32,
     took: Duration,
-    /// The answers by partition index.
-    answers: Result<BTreeMap<i32, PartitionAnswer>>,
+    /// The results by partition index.
+    results: Result<BTreeMap<i32, PartitionResult>>,
 }
 
 /// Why a consumer stopped reading its assigned partitions.
 #[derive(PartialEq, Eq)]
 enum ReadingEnd {
-    /// It has read all that was wanted, or was asked to stop.
+    /// The consumer has read everything requested, or was asked to stop.
     Finished,
-    /// Its group assigns the partitions again.
+    /// The consumer's group is rebalancing.
     Rebalance,
 }
 
@@ -325,7 +329,7 @@ impl TopicConsumer<'_> {
                 let text = metadata.get(&TopicPartition::new(&self.options.topic, partition));
                 let mark = text.and_then(|text| MessageMark::from_metadata(text, committed));
                 let earlier = earlier.remove(&partition);
-                cursor.history = earlier.map(|one| one.history).unwrap_or_default();
+                cursor.history = earlier.map(|previous| previous.history).unwrap_or_default();
                 cursor.history.resume_at(committed, mark);
             }
         }
@@ -358,7 +362,7 @@ impl TopicConsumer<'_> {
                 last_leader: None,
                 failure: None,
                 history: ReadHistory::default(),
-                answered_at: Instant::now(),
+                last_success_at: Instant::now(),
             },
         );
     }
@@ -384,7 +388,7 @@ impl TopicConsumer<'_> {
 
             self.mark_overdue_partitions();
 
-            // Only what the sink has flushed may be committed.
+            // Only messages that the sink has flushed may be committed.
             if self.sink.flush().is_break() {
                 return Ok(ReadingEnd::Finished);
             }
@@ -407,7 +411,8 @@ impl TopicConsumer<'_> {
         Ok(ReadingEnd::Finished)
     }
 
-    /// Notes what open transactions hide, and fails if partitions were not read to their end.
+    /// Reports offsets hidden by open transactions, and fails if partitions were not read to their
+    /// end.
     fn report_unread_offsets(&mut self) -> Result<(), Problem> {
         let topic = &self.options.topic;
         for (partition, cursor) in &self.cursors {
@@ -440,8 +445,8 @@ impl TopicConsumer<'_> {
             .with_help("`sdtd status` shows which brokers are down"))
     }
 
-    /// Returns the offset of the next message in each partition where it is known, with the mark of
-    /// the last one as its metadata.
+    /// Returns the offset to commit for each partition where it is known, with the mark of the last
+    /// delivered message as its metadata.
     fn next_offsets(&self) -> Delivered {
         let mut delivered = Delivered::default();
         for (partition, cursor) in &self.cursors {
@@ -495,11 +500,11 @@ impl TopicConsumer<'_> {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 let started = Instant::now();
-                let answers = ask_leader(&client, broker, &topic, &reads).await;
+                let results = ask_leader(&client, broker, &topic, &reads).await;
                 LeaderResponse {
                     broker,
                     took: started.elapsed(),
-                    answers,
+                    results,
                 }
             });
         }
@@ -508,17 +513,16 @@ impl TopicConsumer<'_> {
     /// Passes a response's messages to the sink and updates the cursors; `Break` if the sink has
     /// enough.
     ///
-    /// Temporary failures are noted in the cursors. A lasting refusal or a protocol error is
-    /// returned.
+    /// Retriable failures are stored in the cursors. A non-retriable error is returned.
     fn handle_response(&mut self, response: LeaderResponse) -> Result<ControlFlow<()>, Problem> {
         let LeaderResponse {
             broker,
             took,
-            mut answers,
+            mut results,
         } = response;
-        let until = Instant::now() + DELIVERY_TIME;
+        let until = Instant::now() + MAX_DELIVERY_TIME;
         let is_member = matches!(self.options.partitions, PartitionSelection::Group(_));
-        // A reader of a fixed range, or one that checks for losses itself, must not go back.
+        // A consumer that reads a fixed range, or checks for losses itself, must not rewind.
         let keeps_history =
             self.missing_offset == MissingOffset::Skip && (self.options.is_following || is_member);
 
@@ -530,7 +534,7 @@ impl TopicConsumer<'_> {
             cursor.is_in_flight = false;
             let id = TopicPartition::new(&self.options.topic, *partition);
 
-            let data = match answers.as_mut().map(|answers| answers.remove(partition)) {
+            let data = match results.as_mut().map(|results| results.remove(partition)) {
                 Err(error) if error.code() == ErrorCode::ServiceProtocolMismatch => {
                     return Err(Problem::new(error.code(), error.to_string()));
                 }
@@ -542,13 +546,13 @@ impl TopicConsumer<'_> {
                     cursor.record_failure(took, format!("broker {broker} does not lead it"));
                     continue;
                 }
-                Ok(Some(PartitionAnswer::Offset(offset))) => {
+                Ok(Some(PartitionResult::Offset(offset))) => {
                     if let Some(note) = cursor.continue_at(&id, offset, is_member) {
                         self.sink.show_note(&note);
                     }
                     continue;
                 }
-                Ok(Some(PartitionAnswer::Records(data))) => data,
+                Ok(Some(PartitionResult::Records(data))) => data,
             };
 
             let NextRead::Fetch(offset) = cursor.next else {
@@ -581,7 +585,7 @@ impl TopicConsumer<'_> {
                 .failure
                 .take()
                 .is_some_and(|failure| failure.is_overdue);
-            cursor.answered_at = Instant::now();
+            cursor.last_success_at = Instant::now();
             if was_overdue && self.options.is_following {
                 self.sink.show_note(&format!("{id} is available again"));
             }
@@ -617,8 +621,8 @@ impl TopicConsumer<'_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Marks partitions failing for too long as overdue (telling the sink if following), and
-    /// requests fresh leaders.
+    /// Marks partitions that have failed for too long as overdue, and requests a refresh of the
+    /// leaders. While following, overdue partitions are reported to the sink.
     fn mark_overdue_partitions(&mut self) {
         for (partition, cursor) in &mut self.cursors {
             let Some(failure) = &mut cursor.failure else {
@@ -633,7 +637,8 @@ impl TopicConsumer<'_> {
                 continue;
             }
 
-            // A leader that has not been asked yet gets its chance, for as long again at most.
+            // If there is a new leader that has not been tried yet, wait for up to twice the
+            // timeout.
             let has_new_leader = self
                 .leaders
                 .leader_of(*partition)
@@ -681,8 +686,8 @@ fn describe_truncation(partition: &TopicPartition, reached: i64, resumed: i64) -
     )
 }
 
-/// Returns what a fetch at `offset` has found there; `None` if it must be repeated, since a leader
-/// that has just started may not serve that offset yet.
+/// Returns the result of a refetch at `offset`; `None` if the fetch must be repeated, since a newly
+/// started leader may not serve that offset yet.
 fn find_message_at(
     data: PartitionData,
     offset: i64,
@@ -697,7 +702,11 @@ fn find_message_at(
     let mut has_batch = false;
     while let Some(batch) = reader.read_batch()? {
         has_batch = true;
-        if let Some(message) = batch.messages.iter().find(|one| one.offset >= offset) {
+        if let Some(message) = batch
+            .messages
+            .iter()
+            .find(|message| message.offset >= offset)
+        {
             return Ok(Some(Refetched::Message(Some(MessageMark::of(message)))));
         }
     }
@@ -716,7 +725,7 @@ fn describe_offset_jump(partition: &TopicPartition, wanted: i64, found: i64) -> 
 }
 
 /// Decodes fetched records, passes them to the sink and advances `offset` until the deadline;
-/// `Break` if it has enough.
+/// `Break` if the sink wants no more.
 fn deliver_records(
     data: PartitionData,
     offset: &mut i64,
@@ -729,7 +738,11 @@ fn deliver_records(
         let mut last_delivered = None;
         let mut early_end = None;
         let first = *offset;
-        for message in batch.messages.iter().filter(|one| one.offset >= first) {
+        for message in batch
+            .messages
+            .iter()
+            .filter(|message| message.offset >= first)
+        {
             let flow = sink.accept_message(message);
             *offset = message.offset + 1;
             last_delivered = Some(message);
@@ -739,7 +752,7 @@ fn deliver_records(
             }
         }
 
-        // A broker loses whole batches, so one mark for each is exact.
+        // Truncation removes whole batches, so one mark per batch is precise enough.
         if let (Some(history), Some(message)) = (&mut history, last_delivered) {
             history.record(MessageMark::of(message));
         }
@@ -751,14 +764,14 @@ fn deliver_records(
     Ok(ControlFlow::Continue(()))
 }
 
-/// Looks up offsets or fetches records for each partition in `reads`, and returns the answers by
+/// Looks up offsets or fetches records for each partition in `reads`, and returns the results by
 /// partition index.
 async fn ask_leader(
     client: &MessagingClient,
     broker: i32,
     topic: &str,
     reads: &BTreeMap<i32, NextRead>,
-) -> Result<BTreeMap<i32, PartitionAnswer>> {
+) -> Result<BTreeMap<i32, PartitionResult>> {
     let mut lookups: BTreeMap<LogPosition, Vec<i32>> = BTreeMap::new();
     let mut fetches = Vec::new();
     for (partition, next) in reads {
@@ -772,35 +785,38 @@ async fn ask_leader(
         }
     }
 
-    let mut answers = BTreeMap::new();
+    let mut results = BTreeMap::new();
     for (position, partitions) in lookups {
         let partitions = name_partitions(topic, &partitions);
         for (id, offset) in client
             .resolve_position(broker, &partitions, position)
             .await?
         {
-            answers.insert(id.partition, PartitionAnswer::Offset(offset));
+            results.insert(id.partition, PartitionResult::Offset(offset));
         }
     }
 
     if fetches.is_empty() {
-        return Ok(answers);
+        return Ok(results);
     }
-    // The broker fills its response in this order, so every partition must be the first at times.
+    // The broker fills its response in request order, so shuffle to keep any partition from
+    // starving.
     fastrand::shuffle(&mut fetches);
     let request = waiting_fetch_request(topic, &fetches, FETCH_BYTES, FETCH_WAIT_MS)
         .with_isolation_level(READ_COMMITTED);
-    let response = client.send_to_broker(broker, &request, BY_NAME).await?;
+    let response = client
+        .send_to_broker(broker, &request, MAX_VERSION_BY_NAME)
+        .await?;
     check_error_code(topic, response.error_code, None)?;
     for data in response
         .responses
         .into_iter()
         .flat_map(|topic| topic.partitions)
     {
-        answers.insert(
+        results.insert(
             data.partition_index,
-            PartitionAnswer::Records(Box::new(data)),
+            PartitionResult::Records(Box::new(data)),
         );
     }
-    Ok(answers)
+    Ok(results)
 }

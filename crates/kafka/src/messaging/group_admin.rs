@@ -62,12 +62,13 @@ impl MessagingClient {
             );
         }
 
-        for some in groups.chunks_mut(GROUPS_PER_REQUEST) {
-            match self.add_offsets_of_many(broker, some).await {
-                // An older broker. Any other cause shows again.
+        for chunk in groups.chunks_mut(GROUPS_PER_REQUEST) {
+            match self.add_offsets_of_many(broker, chunk).await {
+                // Probably a broker too old for batched `OffsetFetch`. Any other error recurs
+                // below.
                 Err(error) if !error.is_retriable() => {
                     debug!(broker, %error, "fetching the offsets of each group by itself");
-                    for group in some {
+                    for group in chunk {
                         self.add_offsets(broker, group).await?;
                     }
                 }
@@ -89,19 +90,27 @@ impl MessagingClient {
             .send_to_broker(broker, &request, FETCH_MANY_GROUPS)
             .await?;
 
-        let answers = response.groups.iter();
-        let answers: BTreeMap<&str, _> = answers.map(|one| (one.group_id.as_str(), one)).collect();
+        let by_group: BTreeMap<&str, _> = response
+            .groups
+            .iter()
+            .map(|fetched| (fetched.group_id.as_str(), fetched))
+            .collect();
         for group in groups {
-            let Some(answer) = answers.get(group.name.as_str()) else {
+            let Some(fetched) = by_group.get(group.name.as_str()) else {
                 self.add_offsets(broker, group).await?;
                 continue;
             };
-            check_group_error(&group.name, answer.error_code)?;
-            for topic in &answer.topics {
-                for one in &topic.partitions {
-                    check_group_error(&group.name, one.error_code)?;
-                    let id = TopicPartition::new(&topic.name, one.partition_index);
-                    add_offset(group, id, one.committed_offset, one.metadata.as_deref());
+            check_group_error(&group.name, fetched.error_code)?;
+            for topic in &fetched.topics {
+                for partition in &topic.partitions {
+                    check_group_error(&group.name, partition.error_code)?;
+                    let id = TopicPartition::new(&topic.name, partition.partition_index);
+                    add_offset(
+                        group,
+                        id,
+                        partition.committed_offset,
+                        partition.metadata.as_deref(),
+                    );
                 }
             }
         }

@@ -40,7 +40,7 @@ const MEMBER_DATA_VERSION: i16 = 3;
 const JOIN_VERSION: i16 = 5;
 const SYNC_VERSION: i16 = 3;
 const LEAVE_VERSION: i16 = 2;
-/// The refusals by which a working coordinator asks a member to join again.
+/// The error codes with which a healthy coordinator tells a member to rejoin.
 const REJOIN_CODES: [ResponseError; 4] = [
     ResponseError::MemberIdRequired,
     ResponseError::RebalanceInProgress,
@@ -107,7 +107,8 @@ impl GroupMembership {
                     ));
                     return Ok(assigned);
                 }
-                // A coordinator that can't store the group asks its members to join again for ever.
+                // Limit the rejoins: a coordinator that can't store the group would request them
+                // forever.
                 Err(error) if error.is_refused_only_with(&REJOIN_CODES) && rejoins < 3 => {
                     debug!(%error, "the coordinator asks to join the group again");
                     last_contact = Instant::now();
@@ -122,14 +123,14 @@ impl GroupMembership {
         }
     }
 
-    /// Joins and syncs the group once, assigning partitions if leader; returns its own with their
-    /// committed offsets.
+    /// Sends one `JoinGroup` and one `SyncGroup` request, and computes the assignment if this
+    /// member is the group leader. Returns this member's partitions with their committed offsets.
     async fn try_join(&mut self, topic: &str) -> Result<(AssignedOffsets, OffsetMetadata)> {
         let group = self.identity.group.clone();
         let coordinator = self.client.find_coordinator(&group).await?;
 
-        // A quick request first: a frozen coordinator must not get the long time limit of a
-        // rebalance.
+        // Send a quick request first, so that a frozen coordinator is detected without waiting for
+        // the long rebalance timeout.
         self.client
             .fetch_committed_offsets(coordinator, &group)
             .await?;
@@ -186,8 +187,8 @@ impl GroupMembership {
         Ok((offsets.collect(), stored.metadata))
     }
 
-    /// Fetches all topics, and divides the partitions of each into ranges for the members that
-    /// subscribe to it. Only a leader is given members; without any, the result is empty.
+    /// Fetches all topics, and divides each topic's partitions into ranges for its subscribers.
+    /// Only the group leader receives `members`; for other members the result is empty.
     async fn assign_partitions(
         &self,
         mut members: Vec<JoinGroupResponseMember>,
@@ -209,8 +210,8 @@ impl GroupMembership {
                 .filter(|member| subscriptions[*member].topics.contains(&name.0))
                 .collect();
             let mut unassigned = topic.partitions.iter().map(|partition| partition.index);
-            for (place, member) in subscribers.iter().enumerate() {
-                let count = unassigned.len().div_ceil(subscribers.len() - place);
+            for (index, member) in subscribers.iter().enumerate() {
+                let count = unassigned.len().div_ceil(subscribers.len() - index);
                 let share = consumer_protocol_assignment::TopicPartition::default()
                     .with_topic(name.clone())
                     .with_partitions(unassigned.by_ref().take(count).collect());
@@ -229,7 +230,7 @@ impl GroupMembership {
         encoded.collect()
     }
 
-    /// Notes the offsets up to which messages were delivered; the next heartbeat commits them.
+    /// Records the offsets up to which messages were delivered; the heartbeat task commits them.
     pub fn mark_delivered(&self, more: Delivered) {
         self.delivered.send_modify(|delivered| {
             delivered.offsets.extend(more.offsets);
@@ -271,8 +272,8 @@ impl GroupMembership {
         .await
     }
 
-    /// Leaves the group. Errors are ignored, since the coordinator also drops a member that is
-    /// silent.
+    /// Leaves the group. Errors are ignored, since the coordinator also removes a member whose
+    /// session expires.
     pub async fn leave(self) {
         let request = LeaveGroupRequest::default()
             .with_group_id(self.identity.group)
@@ -288,8 +289,8 @@ impl GroupMembership {
     }
 }
 
-/// Sends a heartbeat and commits changed offsets each second until one fails; sets `rebalance` when
-/// one begins.
+/// Sends a heartbeat and commits changed offsets every second, until a request fails. Sets
+/// `rebalance` when a rebalance begins.
 async fn send_heartbeats(
     client: MessagingClient,
     identity: MemberIdentity,
@@ -307,8 +308,8 @@ async fn send_heartbeats(
             .send_to_broker(identity.coordinator, &request, i16::MAX)
             .await?;
         if response.error_code == ResponseError::RebalanceInProgress.code() {
-            // Heartbeats go on, since a slow sink may need longer than a session to deliver its
-            // messages.
+            // Keep sending heartbeats: a slow sink may need longer than the session timeout to
+            // deliver its messages.
             rebalance.request();
             continue;
         }

@@ -1,9 +1,9 @@
-//! Looks into the end of a partition, where offsets alone don't tell what a consumer gets.
+//! Reads the tail of a partition, where offsets alone don't show which messages a consumer gets.
 //!
-//! 1. Markers of transactions, aborted messages and compacted ones all take offsets. So the last
-//!    messages of a partition are found by reading ever more of it from its end.
-//! 2. An open transaction hides all that follows its first message from those who read committed
-//!    messages. That part is read twice without isolation: for its markers, then for its messages.
+//! 1. Transaction markers, aborted messages and compacted messages all occupy offsets. So the last
+//!    messages of a partition are found by reading a growing window from its end.
+//! 2. An open transaction hides everything after its first message from `read_committed` consumers.
+//!    That part is read twice with `read_uncommitted`: for its markers, then for its messages.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -16,13 +16,15 @@ use sdtd_driver::messaging::{MessageSink, PartitionOffsets, TopicPartition};
 
 use super::client::MessagingClient;
 use super::record_batches::{BatchReader, DecodedBatch, TransactionMarker};
-use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, READ_UNCOMMITTED, fetch_topic};
+use super::requests::{
+    FETCH_BYTES, MAX_VERSION_BY_NAME, READ_COMMITTED, READ_UNCOMMITTED, fetch_topic,
+};
 use crate::wire::{BrokerError, Result, check_error_code};
 
-/// The most offsets that are read to find the last messages.
-const LONGEST_TAIL: i64 = 200_000;
-/// Enough for a batch with a marker, which has 78 bytes. Brokers leave out larger ones, except the
-/// first of a response.
+/// The maximum number of offsets that are scanned to find the last messages.
+const MAX_TAIL_OFFSETS: i64 = 200_000;
+/// A fetch size that fits a batch with a transaction marker (78 bytes). Brokers omit larger
+/// batches, except the first of a response.
 const MARKER_BYTES: i32 = 128;
 
 /// A partition and the broker that leads it.
@@ -34,12 +36,12 @@ pub(super) struct LeaderLog<'a> {
 }
 
 impl LeaderLog<'_> {
-    /// Returns the offset of the message that is `count` before the end of `stored`. If there are
-    /// fewer, it returns the lowest offset that it has looked at.
+    /// Returns the offset of the `count`-th message from the end of `stored`. If there are fewer
+    /// messages, returns the lowest offset that was scanned.
     pub async fn find_last_messages(self, stored: &Range<i64>, count: i64) -> Result<i64> {
         let (mut from, mut missing) = (stored.end, count);
         let mut step = count;
-        while missing > 0 && from > stored.start && stored.end - from < LONGEST_TAIL {
+        while missing > 0 && from > stored.start && stored.end - from < MAX_TAIL_OFFSETS {
             let part = (from - step).max(stored.start)..from;
             let mut offsets = Vec::new();
             self.scan(&part, READ_COMMITTED, |batch| {
@@ -65,7 +67,8 @@ impl LeaderLog<'_> {
         offsets: &Range<i64>,
         sink: &mut dyn MessageSink,
     ) -> Result<()> {
-        // By producer: where its open transaction began, and the offsets of its committed ones.
+        // By producer ID: the first offset of the open transaction, and the offset ranges of the
+        // committed transactions.
         let mut begun: BTreeMap<i64, i64> = BTreeMap::new();
         let mut committed: BTreeMap<i64, Vec<Range<i64>>> = BTreeMap::new();
         self.scan(offsets, READ_UNCOMMITTED, |batch| {
@@ -101,7 +104,7 @@ impl LeaderLog<'_> {
     }
 
     /// Calls `visit` with each batch at these offsets, without its messages outside them. With
-    /// isolation, it ends at an open transaction.
+    /// `READ_COMMITTED`, the scan ends at an open transaction.
     async fn scan(
         self,
         offsets: &Range<i64>,
@@ -229,7 +232,9 @@ impl MessagingClient {
         let request = FetchRequest::default()
             .with_isolation_level(isolation_level)
             .with_topics(topics);
-        let response = self.send_to_broker(broker, &request, BY_NAME).await?;
+        let response = self
+            .send_to_broker(broker, &request, MAX_VERSION_BY_NAME)
+            .await?;
 
         let mut fetched = BTreeMap::new();
         for topic in response.responses {

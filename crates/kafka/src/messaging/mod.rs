@@ -47,11 +47,11 @@ use crate::topics::list::build_topic_info;
 use client::{MessagingClient, retry_temporary_errors};
 use log_tail::LeaderLog;
 
-/// How long a request may take while a benchmark's topic is created. A broker with little CPU needs
-/// over 10 s.
-const TOPIC_CREATION: Duration = Duration::from_secs(60);
-/// How long to wait for a broker that is taking over groups from another.
-const COORDINATOR_LOAD: Duration = Duration::from_secs(3);
+/// The request timeout while a benchmark's topic is created. A broker with little CPU needs over 10
+/// s.
+const TOPIC_CREATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a coordinator that is still loading groups after a failover.
+const COORDINATOR_LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 /// The bit of the operation READ, whose code is 3, among a topic's authorized operations.
 const MAY_READ: i32 = 1 << 3;
 
@@ -75,7 +75,7 @@ impl Messaging for KafkaDriver {
 
 /// Returns the topics that are not internal, and that the client may read (KIP-430).
 ///
-/// Brokers log each fetch that they refuse, and `status` would report the client for it.
+/// Brokers log each denied fetch, and `sdtd status` would report the client for it.
 fn readable_topics_of_users(response: &MetadataResponse) -> BTreeSet<String> {
     let topics = response.topics.iter();
     topics
@@ -113,16 +113,17 @@ impl MessageClient for MessagingClient {
             .collect();
         let topics: Vec<TopicInfo> = metadata.topics.iter().map(topic_without_settings).collect();
 
-        let groups = retry_temporary_errors("describe the groups", COORDINATOR_LOAD, || {
-            self.describe_groups(broker)
-        })
-        .await?;
+        let groups =
+            retry_temporary_errors("describe the groups", COORDINATOR_LOAD_TIMEOUT, || {
+                self.describe_groups(broker)
+            })
+            .await?;
         let offsets = self.fetch_offset_ranges(broker, &led).await?;
 
-        let mut of_users = offsets.clone();
-        of_users.retain(|id, _| readable.contains(&id.topic));
+        let mut readable_offsets = offsets.clone();
+        readable_offsets.retain(|id, _| readable.contains(&id.topic));
         Ok(BrokerSample {
-            message_ends: self.find_message_ends(broker, &of_users).await,
+            message_ends: self.find_message_ends(broker, &readable_offsets).await,
             topics,
             groups,
             offsets,
@@ -216,7 +217,10 @@ impl MessageClient for MessagingClient {
             ..NewTopic::default()
         };
 
-        let client = self.admin_client().await?.with_timeout(TOPIC_CREATION);
+        let client = self
+            .admin_client()
+            .await?
+            .with_timeout(TOPIC_CREATION_TIMEOUT);
         client.create_topics(&[new_topic]).await?;
         Ok(client
             .wait_for_topic(&topic.name, topic.assignment.len())

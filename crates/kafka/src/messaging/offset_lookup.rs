@@ -20,12 +20,13 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// The last version of `ListOffsets` without the additions for tiered storage.
 const LIST_OFFSETS_VERSION: i16 = 7;
-/// The most messages that are counted back from the end, which takes reading them.
-const MOST_COUNTED: i64 = 10_000;
+/// The largest count that is resolved by reading messages back from the end. Larger counts are
+/// subtracted from the end offset.
+const MAX_COUNTED_MESSAGES: i64 = 10_000;
 
 impl MessagingClient {
-    /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to
-    /// the stored range.
+    /// Resolves a position to an offset in each of these partitions that the broker leads, clamped
+    /// to the stored range.
     pub async fn resolve_position(
         &self,
         broker: i32,
@@ -38,7 +39,8 @@ impl MessagingClient {
             _ => PartitionOffsets::new(),
         };
 
-        // The ends come first: a message that arrives between the two requests must not be skipped.
+        // Fetch the end offsets first, so that a message that arrives between the two requests is
+        // not skipped.
         let mut client = self.clone();
         if matches!(position, LogPosition::Offset(_)) {
             // An offset behind an open transaction exists, though it can't be read yet.
@@ -53,20 +55,20 @@ impl MessagingClient {
         for (partition, range) in ranges {
             let wanted = match (position, by_time.get(&partition)) {
                 (LogPosition::Offset(offset), _) => offset,
-                (LogPosition::BeforeEnd(count @ ..=MOST_COUNTED), _) => {
+                (LogPosition::BeforeEnd(count @ ..=MAX_COUNTED_MESSAGES), _) => {
                     let log = LeaderLog {
                         client: self,
                         broker,
                         partition: &partition,
                     };
-                    // If the messages can't be read, the consumer says why.
+                    // If the messages can't be read, the consumer reports the error later.
                     log.find_last_messages(&range, count)
                         .await
                         .inspect_err(|error| debug!(%error, "could not count back messages"))
                         .unwrap_or(range.end - count)
                 }
                 (LogPosition::BeforeEnd(count), _) => range.end.saturating_sub(count),
-                // No message is that new.
+                // No message has a timestamp at or after the requested time.
                 (_, Some(..0)) => range.end,
                 (_, Some(offset)) => *offset,
                 (_, None) => continue,
@@ -76,8 +78,8 @@ impl MessagingClient {
         Ok(offsets)
     }
 
-    /// Asks a broker for the range from earliest to end offset of each of these partitions that it
-    /// leads.
+    /// Fetches the range from the earliest to the end offset of each of these partitions that the
+    /// broker leads.
     pub async fn fetch_offset_ranges(
         &self,
         broker: i32,
@@ -91,8 +93,8 @@ impl MessagingClient {
         Ok(ranges.collect())
     }
 
-    /// Asks a broker for the first offsets at or after a timestamp (-1 if none), and leaves out
-    /// refused partitions.
+    /// Fetches the first offsets at or after a timestamp (-1 if none). Partitions with an error are
+    /// left out.
     async fn list_offsets(
         &self,
         broker: i32,

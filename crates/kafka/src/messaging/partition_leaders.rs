@@ -22,8 +22,8 @@ pub(super) struct PartitionLeaders {
 }
 
 impl PartitionLeaders {
-    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if it is
-    /// refused or stays unknown.
+    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if access to
+    /// the topic is denied or the topic stays unknown.
     pub async fn watch(client: &MessagingClient, topic: &str) -> Result<Self> {
         let first = retry_temporary_errors("fetch the leaders", REFRESH_INTERVAL, || {
             fetch_leaders(client, topic)
@@ -59,7 +59,7 @@ impl PartitionLeaders {
             .get(usize::try_from(partition).ok()?)?
     }
 
-    /// Has the leaders fetched again soon, without waiting for that.
+    /// Triggers a refresh of the leaders, without waiting for it.
     pub fn request_refresh(&self) {
         self.refresh.notify_one();
     }
@@ -72,7 +72,7 @@ async fn refresh_leaders(
     sender: watch::Sender<Vec<Option<i32>>>,
 ) {
     loop {
-        // Either a request or the end of the interval is a reason to fetch them.
+        // Refresh on request, or else when the interval has elapsed.
         let _ = tokio::time::timeout(REFRESH_INTERVAL, requested.notified()).await;
         match fetch_leaders(&client, &topic).await {
             Ok(leaders) => _ = sender.send_replace(leaders),

@@ -1,10 +1,11 @@
 //! An idempotent producer with `acks=all` (KIP-98).
 //!
-//! 1. Messages wait in a queue for each partition; input is taken only while the queues are small.
+//! 1. Messages wait in a queue for each partition; input is accepted only while the queues are
+//!    small (backpressure).
 //! 2. Each broker has at most one request in flight, with one batch for each partition that it
 //!    leads.
 //! 3. A batch is sent unchanged until it is acknowledged, so that brokers recognize a duplicate.
-//! 4. The producer fails when a partition has accepted nothing for the time limit.
+//! 4. The producer fails when a partition has acknowledged nothing within the timeout.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -23,27 +24,27 @@ use sdtd_model::event::Problem;
 use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::{BatchIdentity, encode_batch, estimate_encoded_size};
-use super::requests::{BY_NAME, produce_request};
+use super::requests::{MAX_VERSION_BY_NAME, produce_request};
 use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
 
-/// The bytes in all queues above which no input is taken.
+/// The total queued bytes above which no more input is accepted.
 const QUEUE_LIMIT: usize = 4 << 20;
-/// The same while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`], so that all brokers
-/// get full ones.
+/// The queue limit while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`]. It is higher,
+/// so that all brokers get full batches.
 const QUICK_QUEUE_LIMIT: usize = 16 << 20;
 const QUICK_ACKNOWLEDGEMENT: Duration = Duration::from_millis(200);
 /// The largest batch of several messages. Brokers accept 1 MiB by default.
 const BATCH_LIMIT: usize = 1_000_000;
 /// `socket.request.max.bytes` of a broker with a small heap.
-const SMALLEST_REQUEST_LIMIT: usize = 16 << 20;
-/// The bytes of messages without a key that go to one partition before the next has its turn
-/// (KIP-794).
+const MIN_BROKER_REQUEST_LIMIT: usize = 16 << 20;
+/// How many bytes of keyless messages go to one partition before the sticky partitioner switches to
+/// the next (KIP-794).
 const STICKY_BYTES: usize = 16 << 10;
 /// The last version of `InitProducerId` that all supported brokers consider stable.
 const INIT_VERSION: i16 = 4;
 
-/// Is called with each acknowledged batch, and the offset of its first message. That is `None` if
-/// the broker only confirmed that it has the batch already.
+/// A callback for each acknowledged batch, with the offset of its first message. The offset is
+/// `None` if the broker only confirmed that the batch is a duplicate.
 pub(crate) type BatchHandler<'a> = dyn FnMut(&[QueuedMessage], Option<i64>) + Send + 'a;
 
 /// The unacknowledged messages of a partition, and the state of its current batch.
@@ -96,11 +97,11 @@ pub(crate) struct TopicProducer<'a> {
     /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel
     /// does not time out.
     batch_limit: usize,
-    /// The size to which batches may grow; less after the topic has refused one.
+    /// The size to which batches may grow; lowered after a batch was rejected as too large.
     max_batch_limit: usize,
     sticky_partition: i32,
     sticky_bytes: usize,
-    /// The requests in flight; each gives its broker and the response.
+    /// The requests in flight; each yields its broker ID and the response.
     requests: JoinSet<(i32, Result<ProduceResponse>)>,
 }
 
@@ -113,7 +114,7 @@ impl<'a> TopicProducer<'a> {
         })
         .await?;
 
-        // A third of the time limit leaves time for retries.
+        // A third of the delivery timeout leaves time for retries.
         let request_timeout = options.timeout / 3;
         Ok(Self {
             options,
@@ -132,15 +133,15 @@ impl<'a> TopicProducer<'a> {
         })
     }
 
-    /// Lowers the time limit of one request, after which a frozen leader is given up.
+    /// Lowers the request timeout, after which the producer gives up on a frozen leader.
     pub fn limit_requests_to(mut self, timeout: Duration) -> Self {
         self.request_timeout = self.request_timeout.min(timeout);
         self.client = self.client.with_own_connections(self.request_timeout);
         self
     }
 
-    /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal
-    /// or a timeout.
+    /// Writes messages until `input` is closed and all are acknowledged; fails on a non-retriable
+    /// error or a timeout.
     pub async fn run(
         mut self,
         mut input: mpsc::Receiver<Vec<QueuedMessage>>,
@@ -181,8 +182,8 @@ impl<'a> TopicProducer<'a> {
         Ok(())
     }
 
-    /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky
-    /// one.
+    /// Adds a message to the queue of its partition: the explicit partition, the key's partition,
+    /// or the sticky partition.
     fn enqueue_message(&mut self, message: QueuedMessage) {
         let size = estimate_encoded_size(&message);
         let partition = match (message.partition, &message.content.key) {
@@ -245,8 +246,8 @@ impl<'a> TopicProducer<'a> {
             let records = encode_batch(&queue.batch, identity, self.options.compression)
                 .map_err(|error| BrokerError::Exchange(error.to_string()))?;
             let limit = self.options.max_batch_bytes.unwrap_or(usize::MAX);
-            // Smaller ones are left to the broker, so that all messages before them are counted.
-            if records.len() > limit.max(SMALLEST_REQUEST_LIMIT) {
+            // Let the broker reject smaller batches, so that all messages before them are counted.
+            if records.len() > limit.max(MIN_BROKER_REQUEST_LIMIT) {
                 return Err(message_too_large(&self.options.topic, records.len()));
             }
 
@@ -257,14 +258,17 @@ impl<'a> TopicProducer<'a> {
                 .push((*partition, records));
         }
 
-        // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
+        // The broker times out before the client, so that a slow follower is not mistaken for a
+        // dead leader.
         let timeout_ms = self.request_timeout.mul_f32(0.8).as_millis();
         let timeout_ms = timeout_ms.try_into().unwrap_or(i32::MAX);
         for (broker, batches) in batches {
             let request = produce_request(&self.options.topic, batches, timeout_ms);
             let client = self.client.clone();
             self.requests.spawn(async move {
-                let response = client.send_to_broker(broker, &request, BY_NAME).await;
+                let response = client
+                    .send_to_broker(broker, &request, MAX_VERSION_BY_NAME)
+                    .await;
                 if !response.as_ref().is_ok_and(is_fully_accepted) {
                     debug!(broker, "pausing, since not all batches were accepted");
                     tokio::time::sleep(RETRY_PAUSE).await;
@@ -276,7 +280,7 @@ impl<'a> TopicProducer<'a> {
     }
 
     /// Reports the accepted batches of a response, and keeps the others for a retry. Fails on a
-    /// lasting refusal, but only after all batches are handled.
+    /// non-retriable error, but only after all batches are handled.
     fn handle_response(
         &mut self,
         broker: i32,
@@ -300,21 +304,22 @@ impl<'a> TopicProducer<'a> {
 
         let mut result = Ok(());
         let topics = response.iter().flat_map(|response| &response.responses);
-        for answer in topics.flat_map(|topic| &topic.partition_responses) {
+        for partition_response in topics.flat_map(|topic| &topic.partition_responses) {
             let refusal = BrokerRefusal::from_code(
                 format!("broker {broker}"),
-                answer.error_code,
-                answer.error_message.as_deref(),
+                partition_response.error_code,
+                partition_response.error_message.as_deref(),
             );
             // A duplicate was stored by an earlier attempt, whose response was lost.
             match refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber) {
                 None => {
-                    let has_offset = answer.error_code == 0 && answer.base_offset >= 0;
-                    let first_offset = has_offset.then_some(answer.base_offset);
-                    self.complete_batch(answer.index, first_offset, on_acknowledged);
+                    let has_offset =
+                        partition_response.error_code == 0 && partition_response.base_offset >= 0;
+                    let first_offset = has_offset.then_some(partition_response.base_offset);
+                    self.complete_batch(partition_response.index, first_offset, on_acknowledged);
                 }
                 Some(refusal) => {
-                    if let Err(problem) = self.handle_refusal(answer.index, refusal) {
+                    if let Err(problem) = self.handle_refusal(partition_response.index, refusal) {
                         result = Err(problem);
                     }
                 }
@@ -323,8 +328,7 @@ impl<'a> TopicProducer<'a> {
         result
     }
 
-    /// Reports a partition's batch as acknowledged, and adapts the size limits to how long it
-    /// took.
+    /// Reports a partition's batch as acknowledged, and adapts the size limits to its latency.
     fn complete_batch(
         &mut self,
         partition: i32,
@@ -446,7 +450,7 @@ fn message_too_large(topic: &str, size: usize) -> Problem {
     let limit = (size + 1024).next_power_of_two();
     let cause = format!("a message of about {size} bytes is too large for topic `{topic}`");
     let allow = format!("`sdtd topics alter {topic} --config max.message.bytes={limit}`");
-    let help = if size > SMALLEST_REQUEST_LIMIT {
+    let help = if size > MIN_BROKER_REQUEST_LIMIT {
         format!(
             "split it. Or allow it with {allow}, if `socket.request.max.bytes` and the heap of the \
              brokers are large enough"

@@ -1,14 +1,14 @@
 //! Detects that a partition has lost messages which a consumer has read already.
 //!
-//! After a power cut of all replicas, new messages get the offsets of lost ones, and a consumer
-//! that stays at its offset skips them. Leader epochs (KIP-320) don't always show that: with
-//! ZooKeeper, a leader that restarts before a controller has noticed keeps its epoch. So the
-//! consumer remembers some messages, and after an outage fetches them again, the newest first,
-//! until one is unchanged.
+//! After a power cut of all replicas, new messages reuse the offsets of lost messages, and a
+//! consumer that stays at its offset skips them. Leader epochs (KIP-320) don't always reveal this
+//! truncation: with ZooKeeper, a leader that restarts before a controller has noticed keeps its
+//! epoch. So the consumer keeps marks (offset and timestamp) of some messages, and after an outage
+//! refetches them, newest first, until one is unchanged.
 
 use sdtd_driver::messaging::StoredMessage;
 
-/// The most marks of a partition. At this number, every second one is dropped.
+/// The maximum number of marks per partition. At this number, every second mark is dropped.
 const MAX_MARKS: usize = 1024;
 /// How far a clock may have gone back during an outage. systemd-timesyncd saves the time once a
 /// minute, and a board without a battery boots with that time.
@@ -16,7 +16,7 @@ const MAX_CLOCK_SETBACK_MS: i64 = 120_000;
 /// The first word of the metadata of a committed offset.
 const METADATA_TAG: &str = "sdtd-read";
 
-/// Identifies a message: another one at the same offset has another timestamp.
+/// Identifies a message: a different message at the same offset has a different timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct MessageMark {
     offset: i64,
@@ -37,7 +37,7 @@ impl MessageMark {
         format!("{METADATA_TAG} {committed} {offset} {timestamp_ms}")
     }
 
-    /// Parses the metadata of a committed offset; `None` if it is another client's, or a restore
+    /// Parses the metadata of a committed offset; `None` if another client wrote it, or a restore
     /// has moved the offset.
     pub fn from_metadata(metadata: &str, committed: i64) -> Option<Self> {
         let rest = metadata.strip_prefix(&format!("{METADATA_TAG} {committed} "))?;
@@ -49,7 +49,7 @@ impl MessageMark {
     }
 }
 
-/// What a fetch at the offset of a mark has returned.
+/// The result of refetching the offset of a mark.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Refetched {
     /// The first message at that offset or after it; `None` if the batches had none.
@@ -57,7 +57,7 @@ pub(super) enum Refetched {
     OutOfRange,
 }
 
-/// The result of one step of a validation.
+/// The result of one step of a validation, which checks the log for truncation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Validation {
     /// An earlier mark must be fetched.
@@ -74,7 +74,7 @@ pub(super) enum Validation {
 #[derive(Debug, Default)]
 pub(super) struct ReadHistory {
     marks: Vec<MessageMark>,
-    /// While a validation lasts: whether it has found a message to be gone.
+    /// `Some` during a validation: whether a marked message was found to be gone.
     validation: Option<bool>,
 }
 
@@ -90,7 +90,8 @@ impl ReadHistory {
         self.marks.push(mark);
     }
 
-    /// Keeps the marks before a group's committed offset, and adds that of its metadata.
+    /// Keeps the marks before a group's committed offset, adds the mark from that offset's
+    /// metadata, and begins a validation.
     pub fn resume_at(&mut self, committed: i64, mark: Option<MessageMark>) {
         let end = mark.map_or(committed, |mark| mark.offset);
         self.marks.retain(|earlier| earlier.offset < end);
@@ -98,7 +99,8 @@ impl ReadHistory {
         self.begin_validation();
     }
 
-    /// Begins a validation, unless one lasts or nothing was read. Returns whether one lasts now.
+    /// Begins a validation, unless one is in progress or nothing was read. Returns whether a
+    /// validation is now in progress.
     pub fn begin_validation(&mut self) -> bool {
         if !self.marks.is_empty() {
             self.validation.get_or_insert(false);
@@ -106,7 +108,7 @@ impl ReadHistory {
         self.validation.is_some()
     }
 
-    /// Returns the offset that the validation needs next; `None` if none lasts.
+    /// Returns the offset to refetch next; `None` if no validation is in progress.
     pub fn offset_to_refetch(&self) -> Option<i64> {
         self.validation.and(self.newest()).map(|mark| mark.offset)
     }

@@ -17,18 +17,17 @@ use sdtd_driver::messaging::{BatchCompression, QueuedMessage, StoredMessage};
 
 use super::record_codec::{read_record, write_record};
 
-// Places of fields in a batch's header that the library does not expose.
+// Byte positions of batch header fields that `kafka-protocol` does not expose.
 const LENGTH_FIELD: std::ops::Range<usize> = 8..12;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 const RECORDS_AT: usize = 61;
-/// The most bytes to which a batch may expand.
-const DECOMPRESSED_LIMIT: u64 = 128 << 20;
+/// The maximum decompressed size of a batch.
+const MAX_DECOMPRESSED_BYTES: u64 = 128 << 20;
 /// The beginning of Snappy data as Java clients write them: in blocks, each after its length.
 const SNAPPY_BLOCKS_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
-/// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it
-/// has already.
+/// The producer ID, epoch and base sequence by which a broker detects a duplicate batch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchIdentity {
     pub producer_id: i64,
@@ -138,14 +137,16 @@ fn decompress(records: &mut Bytes, compression: Compression) -> Result<Bytes> {
     };
 
     let mut plain = Vec::new();
-    let length = reader.take(DECOMPRESSED_LIMIT).read_to_end(&mut plain)?;
+    let length = reader
+        .take(MAX_DECOMPRESSED_BYTES)
+        .read_to_end(&mut plain)?;
     check_decompressed_size(length as u64)?;
     Ok(plain.into())
 }
 
 fn check_decompressed_size(bytes: u64) -> Result<()> {
     ensure!(
-        bytes < DECOMPRESSED_LIMIT,
+        bytes < MAX_DECOMPRESSED_BYTES,
         "the batch expands to more than 128 MiB"
     );
     Ok(())
@@ -172,11 +173,12 @@ pub(crate) struct DecodedBatch {
     pub messages: Vec<StoredMessage>,
     pub identity: BatchIdentity,
     pub first_offset: i64,
-    /// It can be well after the last message, since compaction keeps a batch's range of offsets.
+    /// The offset after the batch. It can be well after the last message, since compaction keeps a
+    /// batch's offset range.
     pub next_offset: i64,
-    /// The ID of its producer, if it is part of a transaction.
+    /// The producer ID, if the batch is part of a transaction.
     pub transactional_producer: Option<i64>,
-    /// How that transaction has ended, if this batch says so. It has no messages then.
+    /// How the transaction ended, if this is a control batch. A control batch has no messages.
     pub marker: Option<TransactionMarker>,
 }
 
@@ -188,7 +190,7 @@ pub(crate) enum TransactionMarker {
 }
 
 impl TransactionMarker {
-    /// The key has a version and a type, of two bytes each.
+    /// Reads the marker from a control record's key: a version and a type, of two bytes each.
     fn of_key(key: Option<&[u8]>) -> Self {
         match key {
             Some([_, _, 0, 1, ..]) => Self::Commit,
@@ -202,7 +204,7 @@ impl TransactionMarker {
 pub(crate) struct BatchReader {
     partition: i32,
     records: Bytes,
-    /// Aborted transactions that have not begun yet.
+    /// The aborted transactions whose first offset the reader has not reached yet.
     aborted: Vec<AbortedTransaction>,
     /// The producers whose current transaction was aborted.
     aborting_producers: BTreeSet<i64>,
@@ -288,7 +290,7 @@ impl BatchReader {
     }
 }
 
-/// Takes the first batch from `records`; `None` if it is cut off, as the last of a fetch may be.
+/// Takes the first batch from `records`; `None` if it is truncated, as the last of a fetch may be.
 fn take_complete_batch(records: &mut Bytes) -> Result<Option<Bytes>> {
     if records.len() <= LENGTH_FIELD.end {
         return Ok(None);
@@ -306,7 +308,7 @@ mod tests {
     use crate::messaging::single_message::encode_message;
 
     #[test]
-    fn aborted_messages_markers_and_a_cut_batch_are_hidden() {
+    fn aborted_messages_markers_and_truncated_batch_are_hidden() {
         let template = RecordBatchDecoder::decode(&mut encode_message(b"x").unwrap())
             .unwrap()
             .records
@@ -346,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_and_binary_headers_and_odd_times_come_back() {
+    fn repeated_and_binary_headers_and_extreme_timestamps_round_trip() {
         let message = |timestamp_ms| QueuedMessage {
             partition: None,
             due: std::time::Instant::now(),

@@ -1,4 +1,4 @@
-//! One record of a batch, in the format of <https://kafka.apache.org/documentation/#record>.
+//! Encodes and decodes one record of a batch (<https://kafka.apache.org/documentation/#record>).
 //!
 //! `kafka-protocol` keeps headers in a map of strings. So it drops all but the last of a repeated
 //! name, and refuses a batch with a name that is not UTF-8. Brokers accept both.
@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 
 use sdtd_driver::messaging::MessageContent;
 
-/// Appends a record to those of a batch whose first timestamp is `base_timestamp_ms`.
+/// Appends a record to the records of a batch whose base timestamp is `base_timestamp_ms`.
 pub(super) fn write_record(
     records: &mut Vec<u8>,
     offset_delta: i64,
@@ -36,8 +36,7 @@ pub(super) fn write_record(
     records[start..].rotate_left(length);
 }
 
-/// Takes the next record from those of a batch, and returns its offset within the batch and its
-/// content.
+/// Takes the next record from the records of a batch, and returns its offset delta and its content.
 pub(super) fn read_record(
     records: &mut Bytes,
     base_timestamp_ms: i64,

@@ -8,8 +8,8 @@ use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use crate::wire::topic_name;
 
 /// The last version of `Produce` and `Fetch` in which topics are named, not referred to by ID.
-pub(super) const BY_NAME: i16 = 12;
-/// The most bytes in a consumer's response, unless its first batch is larger (KIP-74).
+pub(super) const MAX_VERSION_BY_NAME: i16 = 12;
+/// The maximum size of a consumer's fetch response, unless its first batch is larger (KIP-74).
 pub(super) const FETCH_BYTES: i32 = 2 << 20;
 /// The isolation level that hides messages of open transactions and lists aborted ones.
 pub(super) const READ_COMMITTED: i8 = 1;
@@ -38,8 +38,8 @@ pub(super) fn produce_request(
         .with_topic_data(vec![topic])
 }
 
-/// Builds a request for the messages of each partition index from its offset on. The broker waits
-/// up to `wait_ms` for the first, and sends about `bytes` at most.
+/// Builds a Fetch request for each partition index from its offset on. The broker waits up to
+/// `wait_ms` for the first message, and returns at most about `bytes`.
 pub(super) fn waiting_fetch_request(
     topic: &str,
     offsets: &[(i32, i64)],

@@ -1,8 +1,8 @@
 //! Writes or reads one message at one given broker, for verification and for drills.
 //!
-//! The producer and the consumer follow a partition to its new leader, and so would hide the very
-//! broker that is being tested. Here the broker is fixed, and a request is only repeated while that
-//! broker refuses it for a passing reason. A broker that does not answer is an error at once.
+//! The producer and the consumer follow a partition to its new leader, which would hide a failure
+//! of the broker under test. Here the broker is fixed, and a request is only retried while that
+//! broker returns a transient error. A broker that does not respond is an immediate error.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use sdtd_driver::messaging::{BatchCompression, MessageContent, QueuedMessage, To
 use sdtd_model::retry::Retry;
 
 use super::record_batches::{BatchIdentity, BatchReader, encode_batch};
-use super::requests::{BY_NAME, produce_request, waiting_fetch_request};
+use super::requests::{MAX_VERSION_BY_NAME, produce_request, waiting_fetch_request};
 use crate::admin::KafkaClient;
 use crate::wire::{BrokerError, Result, check_error_code};
 
 const FETCH_BYTES: i32 = 1 << 20;
 const FETCH_WAIT_MS: i32 = 500;
-const PAUSE: Duration = Duration::from_millis(100);
-/// The refusals of a broker that has not learned of a new partition or an election yet.
-const PASSING_REFUSALS: [ResponseError; 6] = [
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// The error codes of a broker that has not learned of a new partition or an election yet.
+const TRANSIENT_ERRORS: [ResponseError; 6] = [
     ResponseError::UnknownTopicOrPartition,
     ResponseError::LeaderNotAvailable,
     ResponseError::NotLeaderOrFollower,
@@ -49,16 +49,16 @@ pub(crate) struct LedPartition<'a> {
 impl LedPartition<'_> {
     /// Writes a message, and returns its offset once all in-sync replicas have it.
     pub async fn write_message(&self, value: &[u8], limit: Duration) -> Result<i64> {
-        let retry = Retry::new("write a single message", PAUSE).within(limit);
-        retry.run(|| self.produce(value), is_passing).await
+        let retry = Retry::new("write a single message", RETRY_BACKOFF).within(limit);
+        retry.run(|| self.produce(value), is_transient).await
     }
 
     /// Reads the message at an offset, and waits up to `limit` for it to appear.
     pub async fn read_message(&self, offset: i64, limit: Duration) -> Result<FoundMessage> {
         let deadline = Instant::now() + limit;
         loop {
-            let retry = Retry::new("read a single message", PAUSE).until(deadline);
-            let records = retry.run(|| self.fetch(offset), is_passing).await?;
+            let retry = Retry::new("read a single message", RETRY_BACKOFF).until(deadline);
+            let records = retry.run(|| self.fetch(offset), is_transient).await?;
 
             let found = find_message(records, offset).map_err(|why| self.invalid_records(&why))?;
             if let Some(found) = found {
@@ -79,22 +79,22 @@ impl LedPartition<'_> {
         );
         let response = self
             .client
-            .send_to_broker_capped(self.leader, &request, BY_NAME)
+            .send_to_broker_capped(self.leader, &request, MAX_VERSION_BY_NAME)
             .await?;
 
-        let mut answers = response
+        let mut partition_responses = response
             .responses
             .iter()
             .flat_map(|topic| &topic.partition_responses);
-        let answer = answers
+        let partition_response = partition_responses
             .next()
             .ok_or_else(|| self.empty_response("a write"))?;
         check_error_code(
             self.partition.to_string(),
-            answer.error_code,
-            answer.error_message.as_deref(),
+            partition_response.error_code,
+            partition_response.error_message.as_deref(),
         )?;
-        Ok(answer.base_offset)
+        Ok(partition_response.base_offset)
     }
 
     async fn fetch(&self, offset: i64) -> Result<Bytes> {
@@ -106,19 +106,23 @@ impl LedPartition<'_> {
         );
         let response = self
             .client
-            .send_to_broker_capped(self.leader, &request, BY_NAME)
+            .send_to_broker_capped(self.leader, &request, MAX_VERSION_BY_NAME)
             .await?;
         check_error_code(self.partition.to_string(), response.error_code, None)?;
 
-        let mut answers = response
+        let mut partition_responses = response
             .responses
             .into_iter()
             .flat_map(|topic| topic.partitions);
-        let answer = answers
+        let partition_response = partition_responses
             .next()
             .ok_or_else(|| self.empty_response("a read"))?;
-        check_error_code(self.partition.to_string(), answer.error_code, None)?;
-        Ok(answer.records.unwrap_or_default())
+        check_error_code(
+            self.partition.to_string(),
+            partition_response.error_code,
+            None,
+        )?;
+        Ok(partition_response.records.unwrap_or_default())
     }
 
     fn invalid_records(&self, why: &anyhow::Error) -> BrokerError {
@@ -136,8 +140,8 @@ impl LedPartition<'_> {
     }
 }
 
-fn is_passing(error: &BrokerError) -> bool {
-    error.is_refused_only_with(&PASSING_REFUSALS)
+fn is_transient(error: &BrokerError) -> bool {
+    error.is_refused_only_with(&TRANSIENT_ERRORS)
 }
 
 /// Encodes a value as an uncompressed batch, with the current time and without key or producer ID.
@@ -170,7 +174,7 @@ pub(crate) fn find_message(records: Bytes, offset: i64) -> anyhow::Result<Option
     Ok(None)
 }
 
-/// Returns the error for a message that did not come back within `limit`.
+/// Returns the error for a message that could not be read back within `limit`.
 pub(crate) fn not_read_back(
     partition: &TopicPartition,
     offset: i64,

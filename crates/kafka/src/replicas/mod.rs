@@ -1,8 +1,8 @@
-//! Where the replicas of partitions are, and which of them leads.
+//! Replica placement and partition leadership.
 //!
-//! [`assignment`] decides where they should be, and is pure. [`reassignment`] turns that into
-//! changes of a plan, and applies them. [`outage`] finds the partitions that a restart takes away,
-//! and [`unclean_election`] is the last way out for those without a leader.
+//! [`assignment`] decides where replicas should be, and is pure. [`reassignment`] turns that into
+//! changes of a plan, and applies them. [`outage`] finds the partitions that a restart makes
+//! unavailable, and [`unclean_election`] is the last resort for leaderless partitions.
 
 pub mod assignment;
 pub(crate) mod outage;

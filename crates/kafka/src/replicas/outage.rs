@@ -9,8 +9,7 @@ use async_trait::async_trait;
 use sdtd_driver::{DriverRequest, OutageImpact, PlannedStops, RestartImpact};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::TopicChange;
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{ResourceChange, ServiceChange, TopicChange};
 
 use super::reassignment::{foreign_reassignments_problem, planned_replicas};
 use crate::admin::{ClusterMetadata, KafkaClient, OngoingReassignment};
@@ -20,10 +19,10 @@ use crate::members::{client_of_service, node_ids};
 use crate::wire::{BrokerError, Result};
 
 /// How long to retry requests to the cluster.
-const PATIENCE: Duration = Duration::from_secs(25);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// The advice if the cluster does not answer.
-const UNKNOWN: &str = "run the same command again; if that does not help, `sdtd status` shows which instance does not answer, and \
+/// The help text if the cluster does not respond.
+const UNKNOWN_IMPACT_HELP: &str = "run the same command again; if that does not help, `sdtd status` shows which instance does not answer, and \
     `sdtd stop` stops it without this check";
 
 #[async_trait]
@@ -36,7 +35,7 @@ impl RestartImpact for KafkaDriver {
         let outage = assess_stops(&client_of_service(request), stops).await;
         outage.map_err(|e| {
             let cause = format!("the effect of the restarts is unknown: {e}");
-            Problem::new(ErrorCode::OutageUnknown, cause).with_help(UNKNOWN)
+            Problem::new(ErrorCode::OutageUnknown, cause).with_help(UNKNOWN_IMPACT_HELP)
         })
     }
 }
@@ -115,8 +114,8 @@ fn describe_unreplicated(
     lines
 }
 
-/// Returns `None` if no broker accepts connections, so that no client is served anyway. A late
-/// answer does not mean that, and is retried.
+/// Fetches the metadata; `None` if no broker accepts connections, so that no client is served
+/// anyway. A timeout does not prove that, and is retried.
 async fn metadata_if_serving(client: &KafkaClient) -> Result<Option<ClusterMetadata>> {
     let fetch_if_listening = || async {
         match client.fetch_metadata().await {
@@ -125,7 +124,7 @@ async fn metadata_if_serving(client: &KafkaClient) -> Result<Option<ClusterMetad
         }
     };
     client
-        .poll_until_found(PATIENCE, String::new, fetch_if_listening)
+        .poll_until_found(RETRY_TIMEOUT, String::new, fetch_if_listening)
         .await
 }
 
@@ -141,7 +140,7 @@ fn is_nobody_listening(error: &BrokerError) -> bool {
 async fn ongoing_reassignments(client: &KafkaClient) -> Result<Vec<OngoingReassignment>> {
     let list_reassignments = || async { client.list_reassignments().await.map(Some) };
     client
-        .poll_until_found(PATIENCE, String::new, list_reassignments)
+        .poll_until_found(RETRY_TIMEOUT, String::new, list_reassignments)
         .await
 }
 

@@ -15,8 +15,7 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, LeaderlessPartition, UncleanElections};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::LeaderElection;
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{LeaderElection, ResourceChange, ServiceChange};
 
 use crate::admin::{ClusterMetadata, KafkaClient, PartitionMetadata};
 use crate::driver::KafkaDriver;
@@ -25,9 +24,9 @@ use crate::resource_change::resource_change;
 use crate::wire::{BrokerError, Result, check_error_code, topic_name};
 
 /// How long to wait until all elected partitions have a leader.
-const LED: Duration = Duration::from_secs(60);
-/// The replica ID with which a replica answers although it does not lead (`DEBUGGING_CONSUMER_ID`).
-const DEBUGGING: i32 = -2;
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The replica ID that lets a follower serve a `ListOffsets` request (`DEBUGGING_CONSUMER_ID`).
+const DEBUGGING_CONSUMER_ID: i32 = -2;
 /// The timestamp that stands for the end offset.
 const LATEST: i64 = -1;
 
@@ -69,14 +68,17 @@ async fn leaderless_partitions(
     let metadata = client.fetch_metadata().await?;
     let mut found = find_leaderless(&metadata, topic, partition)?;
 
-    for one in &mut found {
-        for broker in one
+    for leaderless in &mut found {
+        for broker in leaderless
             .replicas
             .iter()
             .filter(|b| metadata.broker(**b).is_some())
         {
-            match client.log_end_offset(*broker, topic, one.index).await {
-                Ok(end) => _ = one.ends.insert(*broker, end),
+            match client
+                .log_end_offset(*broker, topic, leaderless.index)
+                .await
+            {
+                Ok(end) => _ = leaderless.ends.insert(*broker, end),
                 Err(error) => debug!(broker, %error, "the end offset of a replica stays unknown"),
             }
         }
@@ -171,24 +173,24 @@ pub async fn apply_unclean_election(
     client: &KafkaClient,
     partitions: &BTreeMap<String, Vec<i32>>,
 ) -> Result<()> {
-    // Skip partitions that have a leader by now, so that repeating the change is safe.
+    // Skip partitions that have a leader by now, so that the change is idempotent.
     let metadata = client.fetch_metadata().await?;
-    let mut still = partitions.clone();
-    for (topic, partitions) in &mut still {
+    let mut leaderless = partitions.clone();
+    for (topic, partitions) in &mut leaderless {
         partitions.retain(|index| live_leader(&metadata, topic, *index).is_none());
     }
-    still.retain(|_, partitions| !partitions.is_empty());
-    if still.is_empty() {
+    leaderless.retain(|_, partitions| !partitions.is_empty());
+    if leaderless.is_empty() {
         return Ok(());
     }
 
-    client.elect_unclean_leaders(&still).await?;
+    client.elect_unclean_leaders(&leaderless).await?;
 
     let describe_timeout = || "some partitions still have no leader".to_owned();
     client
-        .poll_until_found(LED, describe_timeout, || async {
+        .poll_until_found(ELECTION_TIMEOUT, describe_timeout, || async {
             let now = client.fetch_metadata().await?;
-            let are_all_led = still.iter().all(|(topic, indexes)| {
+            let are_all_led = leaderless.iter().all(|(topic, indexes)| {
                 indexes
                     .iter()
                     .all(|index| live_leader(&now, topic, *index).is_some())
@@ -215,11 +217,11 @@ impl KafkaClient {
             .with_name(topic_name(topic))
             .with_partitions(vec![wanted]);
         let request = ListOffsetsRequest::default()
-            .with_replica_id(BrokerId(DEBUGGING))
+            .with_replica_id(BrokerId(DEBUGGING_CONSUMER_ID))
             .with_topics(vec![of]);
-        let answer = self.send_to_broker(broker, &request).await?;
+        let response = self.send_to_broker(broker, &request).await?;
 
-        let found = answer.topics.iter().flat_map(|t| &t.partitions).next();
+        let found = response.topics.iter().flat_map(|t| &t.partitions).next();
         let what = format!("the end of {topic}-{partition} on broker {broker}");
         let Some(found) = found else {
             return Err(BrokerError::Unsafe(format!("{what} is unknown")));

@@ -1,4 +1,4 @@
-//! The driver's view of topics while brokers can't tell.
+//! The driver's plans for topics while brokers are not serving yet, and for cluster-wide settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,7 +64,7 @@ pub(crate) fn call<'a>(
 }
 
 async fn planned(live: bool) -> Vec<String> {
-    // It takes connections and closes them, as a forward to a broker that is still starting.
+    // Accepts connections and closes them, like a tunnel to a broker that is still starting.
     let dialer: Arc<dyn Dialer> = Arc::new(Fake::new(|_| None));
     let (view, service) = (view(), service());
     let call = call(&view, &service, &dialer);
@@ -74,35 +74,37 @@ async fn planned(live: bool) -> Vec<String> {
         config: BTreeMap::new(),
     };
     let topics = BTreeMap::from([("velib".to_owned(), topic)]);
-    let changes = match live {
-        true => KafkaDriver
+    let changes = if live {
+        KafkaDriver
             .compare_topics(call, &topics, &Default::default())
             .await
-            .unwrap(),
-        false => KafkaDriver.plan_new_topics(call, &topics, &Default::default()),
+            .unwrap()
+    } else {
+        KafkaDriver.plan_new_topics(call, &topics, &Default::default())
     };
     changes.into_iter().map(|change| change.text).collect()
 }
 
 #[tokio::test]
-async fn topics_of_brokers_that_still_start_are_compared_later() {
+async fn topics_are_compared_later_while_brokers_start() {
     let text = "topic velib: compare with the inventory once the brokers run";
     assert_eq!(planned(true).await, [text]);
 }
 
 #[tokio::test]
-async fn topics_of_brokers_that_do_not_run_are_made() {
+async fn topics_are_planned_for_creation_while_brokers_are_down() {
     let text = "topic velib: create, partitions 10, replicas 3";
     assert_eq!(planned(false).await, [text]);
 }
 
-/// What all brokers have of a setting, and the requests that changed it.
+/// Plans and applies `wanted` on a cluster whose `min.insync.replicas` is `value` from `source`.
+/// Returns the texts of the changes, and the number of alter requests.
 async fn settings(value: &'static str, source: i8, wanted: &str) -> (Vec<String>, usize) {
     let changed = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&changed);
-    let dialer: Arc<dyn Dialer> = Arc::new(Fake::new(move |asked| {
-        Some(match asked.key {
-            ApiKey::ApiVersions => asked.answer(&offers(&[
+    let dialer: Arc<dyn Dialer> = Arc::new(Fake::new(move |received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => received.response(&offers(&[
                 (ApiKey::ApiVersions, 3),
                 (ApiKey::Metadata, 9),
                 (ApiKey::DescribeConfigs, 4),
@@ -113,7 +115,7 @@ async fn settings(value: &'static str, source: i8, wanted: &str) -> (Vec<String>
                 let broker = broker
                     .with_host(StrBytes::from_static_str("b1"))
                     .with_port(9092);
-                asked.answer(&MetadataResponse::default().with_brokers(vec![broker]))
+                received.response(&MetadataResponse::default().with_brokers(vec![broker]))
             }
             ApiKey::DescribeConfigs => {
                 let entry = DescribeConfigsResourceResult::default()
@@ -123,11 +125,11 @@ async fn settings(value: &'static str, source: i8, wanted: &str) -> (Vec<String>
                 let all = DescribeConfigsResult::default()
                     .with_resource_type(4)
                     .with_configs(vec![entry]);
-                asked.answer(&DescribeConfigsResponse::default().with_results(vec![all]))
+                received.response(&DescribeConfigsResponse::default().with_results(vec![all]))
             }
             ApiKey::IncrementalAlterConfigs => {
                 count.fetch_add(1, Ordering::Relaxed);
-                asked.answer(&IncrementalAlterConfigsResponse::default())
+                received.response(&IncrementalAlterConfigsResponse::default())
             }
             _ => return None,
         })
@@ -151,7 +153,7 @@ async fn settings(value: &'static str, source: i8, wanted: &str) -> (Vec<String>
 }
 
 #[tokio::test]
-async fn a_setting_that_the_cluster_keeps_is_changed_where_it_hides_the_inventorys() {
+async fn cluster_wide_default_is_changed_if_it_overrides_inventory() {
     let text = "all brokers: min.insync.replicas 2 -> 1".to_owned();
     assert_eq!(settings("2", 3, "1").await, (vec![text], 1));
     assert_eq!(settings("2", 3, "2").await, (vec![], 0), "it is right");

@@ -1,4 +1,4 @@
-//! A broker at the other end of a pipe, which answers as a function says.
+//! A fake broker behind an in-memory pipe, whose responses come from a closure.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -14,10 +14,10 @@ use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use crate::wire::{BrokerConnection, Result, read_frame};
 
-pub(super) const SOON: Duration = Duration::from_millis(300);
+pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// A request as it came.
-pub(super) struct Asked {
+/// A request that the fake broker has received.
+pub(super) struct ReceivedRequest {
     /// Which port was dialled.
     pub(super) port: u16,
     pub(super) key: ApiKey,
@@ -26,14 +26,14 @@ pub(super) struct Asked {
     pub(super) body: Bytes,
 }
 
-impl Asked {
-    /// A whole frame that answers this request.
-    pub(super) fn answer(&self, body: &impl Encodable) -> Vec<u8> {
-        self.answer_in(self.version, body)
+impl ReceivedRequest {
+    /// Encodes a complete response frame for this request.
+    pub(super) fn response(&self, body: &impl Encodable) -> Vec<u8> {
+        self.response_in_version(self.version, body)
     }
 
-    /// A whole frame that answers in another version than was asked for.
-    pub(super) fn answer_in(&self, version: i16, body: &impl Encodable) -> Vec<u8> {
+    /// Encodes a complete response frame in another version than the request's.
+    pub(super) fn response_in_version(&self, version: i16, body: &impl Encodable) -> Vec<u8> {
         let mut out = BytesMut::new();
         let header = ResponseHeader::default().with_correlation_id(self.id);
         header
@@ -52,9 +52,9 @@ pub(super) fn framed(body: &[u8]) -> Vec<u8> {
 }
 
 /// What a broker does with a request: bytes to send, or `None` to close the connection.
-pub(super) type Behaviour = dyn Fn(&Asked) -> Option<Vec<u8>> + Send + Sync;
+pub(super) type Behaviour = dyn Fn(&ReceivedRequest) -> Option<Vec<u8>> + Send + Sync;
 
-/// Every port has a broker of the same behaviour; `down` ports refuse.
+/// A dialer with the same fake broker at every port. Ports in `down` refuse connections.
 pub(super) struct Fake {
     behaviour: Arc<Behaviour>,
     pub(super) down: Vec<u16>,
@@ -63,7 +63,7 @@ pub(super) struct Fake {
 
 impl Fake {
     pub(super) fn new(
-        behaviour: impl Fn(&Asked) -> Option<Vec<u8>> + Send + Sync + 'static,
+        behaviour: impl Fn(&ReceivedRequest) -> Option<Vec<u8>> + Send + Sync + 'static,
     ) -> Self {
         Self {
             behaviour: Arc::new(behaviour),
@@ -73,7 +73,7 @@ impl Fake {
     }
 
     pub(super) async fn connect(&self) -> Result<BrokerConnection> {
-        BrokerConnection::open(self, "b", 1, SOON).await
+        BrokerConnection::open(self, "b", 1, SHORT_TIMEOUT).await
     }
 }
 
@@ -95,17 +95,17 @@ impl Dialer for Fake {
                 let id = RequestHeader::decode(&mut body, header)
                     .unwrap()
                     .correlation_id;
-                let asked = Asked {
+                let received = ReceivedRequest {
                     port,
                     key,
                     version,
                     id,
                     body,
                 };
-                let Some(answer) = behaviour(&asked) else {
+                let Some(response) = behaviour(&received) else {
                     return;
                 };
-                if theirs.write_all(&answer).await.is_err() {
+                if theirs.write_all(&response).await.is_err() {
                     return;
                 }
             }
@@ -114,7 +114,7 @@ impl Dialer for Fake {
     }
 }
 
-/// The answer to ApiVersions: these keys, each from 0 to the version given.
+/// Builds an `ApiVersions` response with these keys, each from version 0 to the given version.
 pub(super) fn offers(keys: &[(ApiKey, i16)]) -> ApiVersionsResponse {
     let offered = |(key, max): &(ApiKey, i16)| {
         ApiVersion::default()

@@ -1,4 +1,4 @@
-//! Framing, versions, and answers that are none.
+//! Framing, version negotiation, and malformed responses.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::fake::{Asked, Fake, SOON, framed, offers};
+use super::fake::{Fake, ReceivedRequest, SHORT_TIMEOUT, framed, offers};
 use crate::wire::{BrokerError, KafkaRequest};
 
 const OFFERED: &[(ApiKey, i16)] = &[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)];
@@ -20,32 +20,32 @@ fn metadata() -> MetadataResponse {
     MetadataResponse::default().with_topics(vec![topic])
 }
 
-/// A broker that is itself until Metadata is asked for.
-fn broker(answer: impl Fn(&Asked) -> Option<Vec<u8>> + Send + Sync + 'static) -> Fake {
-    Fake::new(move |asked| match asked.key {
-        ApiKey::ApiVersions => Some(asked.answer(&offers(OFFERED))),
-        _ => answer(asked),
+/// Returns a fake broker that handles `ApiVersions` itself, and passes other requests to `respond`.
+fn broker(respond: impl Fn(&ReceivedRequest) -> Option<Vec<u8>> + Send + Sync + 'static) -> Fake {
+    Fake::new(move |received| match received.key {
+        ApiKey::ApiVersions => Some(received.response(&offers(OFFERED))),
+        _ => respond(received),
     })
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_highest_common_version_is_used() {
-    let fake = broker(|asked| {
-        assert_eq!(asked.version, 9);
-        Some(asked.answer(&metadata()))
+    let fake = broker(|received| {
+        assert_eq!(received.version, 9);
+        Some(received.response(&metadata()))
     });
     let mut connection = fake.connect().await.unwrap();
     assert_eq!(
         connection.common_version::<MetadataRequest>(i16::MAX),
         Some(9)
     );
-    let answer = connection
-        .send(&MetadataRequest::default(), SOON)
+    let response = connection
+        .send(&MetadataRequest::default(), SHORT_TIMEOUT)
         .await
         .unwrap();
-    assert_eq!(answer, metadata());
+    assert_eq!(response, metadata());
     let missing = connection
-        .send(&DescribeQuorumRequest::default(), SOON)
+        .send(&DescribeQuorumRequest::default(), SHORT_TIMEOUT)
         .await
         .unwrap_err();
     assert_eq!(
@@ -56,37 +56,37 @@ async fn the_highest_common_version_is_used() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cap_is_kept_and_may_leave_nothing_in_common() {
-    let fake = broker(|asked| {
-        assert_eq!(asked.version, 4);
-        Some(asked.answer(&metadata()))
+async fn version_cap_is_respected_and_may_leave_no_common_version() {
+    let fake = broker(|received| {
+        assert_eq!(received.version, 4);
+        Some(received.response(&metadata()))
     });
     let mut connection = fake.connect().await.unwrap();
     connection
-        .send_capped(&MetadataRequest::default(), 4, SOON)
+        .send_capped(&MetadataRequest::default(), 4, SHORT_TIMEOUT)
         .await
         .unwrap();
     let none = connection
-        .send_capped(&MetadataRequest::default(), -1, SOON)
+        .send_capped(&MetadataRequest::default(), -1, SHORT_TIMEOUT)
         .await;
     assert!(matches!(none, Err(BrokerError::Unsupported { .. })));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_knows_only_the_first_version_is_asked_again() {
-    let fake = Fake::new(|asked| {
-        Some(match (asked.key, asked.version) {
-            (ApiKey::ApiVersions, 0) => asked.answer(&offers(OFFERED)),
+async fn api_versions_falls_back_to_version_0() {
+    let fake = Fake::new(|received| {
+        Some(match (received.key, received.version) {
+            (ApiKey::ApiVersions, 0) => received.response(&offers(OFFERED)),
             (ApiKey::ApiVersions, _) => {
-                asked.answer_in(0, &ApiVersionsResponse::default().with_error_code(35))
+                received.response_in_version(0, &ApiVersionsResponse::default().with_error_code(35))
             }
-            _ => asked.answer(&metadata()),
+            _ => received.response(&metadata()),
         })
     });
     let mut connection = fake.connect().await.unwrap();
     assert_eq!(
         connection
-            .send(&MetadataRequest::default(), SOON)
+            .send(&MetadataRequest::default(), SHORT_TIMEOUT)
             .await
             .unwrap(),
         metadata()
@@ -94,16 +94,16 @@ async fn a_broker_that_knows_only_the_first_version_is_asked_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bytes_after_the_answer_are_let_pass() {
-    let fake = broker(|asked| {
-        let whole = asked.answer(&metadata());
+async fn trailing_bytes_in_response_are_ignored() {
+    let fake = broker(|received| {
+        let whole = received.response(&metadata());
         Some(framed(&[&whole[4..], b"and more"].concat()))
     });
     let mut connection = fake.connect().await.unwrap();
     for _ in 0..2 {
         assert_eq!(
             connection
-                .send(&MetadataRequest::default(), SOON)
+                .send(&MetadataRequest::default(), SHORT_TIMEOUT)
                 .await
                 .unwrap(),
             metadata()
@@ -112,45 +112,50 @@ async fn bytes_after_the_answer_are_let_pass() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_cut_off_anywhere_is_an_error() {
-    let length = broker(|asked| Some(asked.answer(&metadata())));
+async fn truncated_response_is_an_error() {
+    let length = broker(|received| Some(received.response(&metadata())));
     let whole = {
         let mut connection = length.connect().await.unwrap();
         connection
-            .send(&MetadataRequest::default(), SOON)
+            .send(&MetadataRequest::default(), SHORT_TIMEOUT)
             .await
             .unwrap();
         // id, tag, throttle, brokers, cluster, controller, topics with one name, operations, tags
         4 + 1 + 4 + 1 + 1 + 4 + 1 + (2 + 15 + 1 + 1 + 4 + 1) + 4 + 1
     };
     for cut in 0..whole {
-        // In a frame that says so itself...
-        let fake = broker(move |asked| Some(framed(&asked.answer(&metadata())[4..4 + cut])));
+        // The frame's length matches the truncated body.
+        let fake =
+            broker(move |received| Some(framed(&received.response(&metadata())[4..4 + cut])));
         let mut connection = fake.connect().await.unwrap();
-        let answer = connection.send(&MetadataRequest::default(), SOON).await;
+        let response = connection
+            .send(&MetadataRequest::default(), SHORT_TIMEOUT)
+            .await;
         assert!(
-            matches!(answer, Err(BrokerError::Malformed { .. })),
-            "{cut}: {answer:?}"
+            matches!(response, Err(BrokerError::Malformed { .. })),
+            "{cut}: {response:?}"
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_array_length_beyond_the_frame_is_an_error() {
-    let fake = broker(|asked| {
-        // The correlation ID, tagged fields and throttle time, then the number of brokers as a varint.
-        let header = &asked.answer(&metadata())[4..13];
+    let fake = broker(|received| {
+        // The correlation ID, tagged fields and throttle time, then the broker count as a varint.
+        let header = &received.response(&metadata())[4..13];
         Some(framed(&[header, b"\xff\xff\xff\xff\x0f"].concat()))
     });
     let mut connection = fake.connect().await.unwrap();
-    let response = connection.send(&MetadataRequest::default(), SOON).await;
+    let response = connection
+        .send(&MetadataRequest::default(), SHORT_TIMEOUT)
+        .await;
     assert!(matches!(response, Err(BrokerError::Malformed { .. })));
 }
 
 #[tokio::test(start_paused = true)]
 async fn offset_requests_use_no_version_that_names_topics_by_id() {
     let offered = [(ApiKey::OffsetCommit, 10), (ApiKey::OffsetFetch, 10)];
-    let fake = Fake::new(move |asked| Some(asked.answer(&offers(&offered))));
+    let fake = Fake::new(move |received| Some(received.response(&offers(&offered))));
     let connection = fake.connect().await.unwrap();
     let versions = [
         connection.common_version::<OffsetCommitRequest>(i16::MAX),
@@ -160,10 +165,10 @@ async fn offset_requests_use_no_version_that_names_topics_by_id() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_cut_off_anywhere_is_an_error() {
+async fn truncated_stream_times_out() {
     for cut in 0..40 {
-        let fake = Fake::new(move |asked| {
-            let whole = asked.answer(&offers(OFFERED));
+        let fake = Fake::new(move |received| {
+            let whole = received.response(&offers(OFFERED));
             // The pipe is closed after the bytes, since the next request never comes.
             Some(whole[..cut.min(whole.len() - 1)].to_vec())
         });
@@ -177,16 +182,17 @@ async fn a_stream_cut_off_anywhere_is_an_error() {
     }
 }
 
-/// Returns how long a request is waited for at a broker that only says which ones it knows.
+/// Returns after how many seconds a request times out at a broker that only responds to
+/// `ApiVersions`.
 async fn time_until_timeout(known: &'static [(ApiKey, i16)], request: &impl KafkaRequest) -> u64 {
-    let fake = Fake::new(|asked| match asked.key {
-        ApiKey::ApiVersions => Some(asked.answer(&offers(known))),
+    let fake = Fake::new(|received| match received.key {
+        ApiKey::ApiVersions => Some(received.response(&offers(known))),
         _ => Some(Vec::new()),
     });
     let mut connection = fake.connect().await.unwrap();
     let started = tokio::time::Instant::now();
-    let answer = connection.send(request, Duration::from_secs(10)).await;
-    assert!(matches!(answer, Err(BrokerError::Timeout { .. })));
+    let response = connection.send(request, Duration::from_secs(10)).await;
+    assert!(matches!(response, Err(BrokerError::Timeout { .. })));
     started.elapsed().as_secs()
 }
 
@@ -205,42 +211,45 @@ async fn only_forwarded_requests_wait_until_a_kraft_broker_gives_up_on_its_contr
 }
 
 #[tokio::test(start_paused = true)]
-async fn frames_of_no_sane_length_are_refused_unread() {
+async fn frame_with_invalid_length_is_rejected_without_reading() {
     for length in [-1_i32, 0, 3, (32 << 20) + 1, i32::MAX, i32::MIN] {
         let fake = broker(move |_| Some(length.to_be_bytes().to_vec()));
         let mut connection = fake.connect().await.unwrap();
-        let answer = connection
-            .send(&MetadataRequest::default(), SOON)
+        let response = connection
+            .send(&MetadataRequest::default(), SHORT_TIMEOUT)
             .await
             .unwrap_err();
         assert!(
-            answer
+            response
                 .to_string()
                 .contains(&format!("a frame of {length} bytes")),
-            "{answer}"
+            "{response}"
         );
         assert!(connection.is_broken());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_to_another_request_is_refused() {
-    let fake = broker(|asked| {
-        let mut frame = asked.answer(&metadata());
+async fn wrong_correlation_id_is_rejected() {
+    let fake = broker(|received| {
+        let mut frame = received.response(&metadata());
         frame[7] ^= 1;
         Some(frame)
     });
     let mut connection = fake.connect().await.unwrap();
-    let answer = connection
-        .send(&MetadataRequest::default(), SOON)
+    let response = connection
+        .send(&MetadataRequest::default(), SHORT_TIMEOUT)
         .await
         .unwrap_err();
-    assert!(answer.to_string().contains("correlation id"), "{answer}");
+    assert!(
+        response.to_string().contains("correlation id"),
+        "{response}"
+    );
     assert!(connection.is_broken());
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_protocol_is_no_broker() {
+async fn non_kafka_server_is_a_transport_error() {
     let other: [&'static [u8]; 4] = [
         b"HTTP/1.1 400 Bad Request\r\n\r\n",
         b"SSH-2.0-OpenSSH_9.2p1\r\n",
@@ -259,14 +268,14 @@ async fn another_protocol_is_no_broker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silence_ends_in_time_and_spoils_the_connection() {
+async fn timeout_breaks_the_connection() {
     let fake = broker(|_| Some(Vec::new()));
     let mut connection = fake.connect().await.unwrap();
-    let answer = connection
+    let response = connection
         .send(&MetadataRequest::default(), Duration::from_millis(20))
         .await;
     assert_eq!(
-        answer.unwrap_err().to_string(),
+        response.unwrap_err().to_string(),
         "b:1: no answer to Metadata within 0.02 s"
     );
     assert!(connection.is_broken());

@@ -1,4 +1,4 @@
-//! What is concluded from metadata, case by case.
+//! The health checks on metadata, case by case.
 
 use std::collections::BTreeMap;
 
@@ -31,10 +31,10 @@ fn replicas_that_are_offline_or_behind_are_out_of_sync() {
     let cases: &[(PartitionMetadata, &[i32])] = &[
         (partition(0, 1, &[1, 2, 3], &[3, 1, 2]), &[]),
         (partition(0, 1, &[1, 2, 3], &[1, 2]), &[3]),
-        // Without a leader the last one stays listed.
+        // Without a leader, the last ISR member stays listed.
         (partition(0, 0, &[1, 2, 3], &[1]), &[2, 3]),
         (offline(partition(0, 1, &[1, 2, 3], &[1, 2]), &[3]), &[3]),
-        // Killed a moment ago: still in the ISR, already known to be away.
+        // Killed a moment ago: still in the ISR, but already listed as offline.
         (offline(partition(0, 1, &[1, 2, 3], &[1, 2, 3]), &[3]), &[3]),
         (partition(0, 1, &[1], &[1]), &[]),
     ];
@@ -45,14 +45,14 @@ fn replicas_that_are_offline_or_behind_are_out_of_sync() {
 }
 
 #[test]
-fn a_topic_with_an_error_is_not_whole() {
+fn topic_with_error_blocks_a_stop() {
     let mut found = cluster(3, &[("t", &[])]);
     found.topics[0].error = 5;
     assert_eq!(stop_blockers(&found, 1).len(), 1);
 }
 
 #[test]
-fn the_gate_opens_only_when_everything_is_whole() {
+fn stop_gate_opens_only_when_all_partitions_are_healthy() {
     let whole = partition(0, 1, &[1, 2, 3], &[3, 2, 1]);
     let closed = [
         partition(1, 2, &[2, 3], &[2]),
@@ -69,7 +69,7 @@ fn the_gate_opens_only_when_everything_is_whole() {
 }
 
 #[test]
-fn a_copy_counts_only_in_sync_on_another_broker_that_lives() {
+fn only_in_sync_replicas_on_other_live_brokers_count() {
     let found = cluster(
         3,
         &[(
@@ -78,7 +78,7 @@ fn a_copy_counts_only_in_sync_on_another_broker_that_lives() {
                 partition(0, 1, &[1, 2, 3], &[1, 2]),
                 partition(1, 0, &[2, 3], &[2]),
                 partition(2, 2, &[2], &[2]),
-                // Broker 4 is not there any more.
+                // Broker 4 is no longer registered.
                 partition(3, 0, &[2, 4], &[4]),
                 partition(4, 3, &[3, 1], &[3]),
             ],
@@ -149,7 +149,7 @@ fn a_broker_is_ready_once_it_is_in_sync_everywhere() {
 }
 
 #[test]
-fn one_that_serves_nobody_is_stopped_where_nobody_leans_on_it() {
+fn unhealthy_broker_may_stop_unless_a_degraded_partition_needs_it() {
     // partition, whether broker 1 may be stopped
     let cases = [
         (
@@ -199,19 +199,19 @@ fn one_that_serves_nobody_is_stopped_where_nobody_leans_on_it() {
 }
 
 #[test]
-fn enough_stays_in_sync_for_writes() {
+fn stop_must_keep_min_isr() {
     let live = |ids: &[i32]| ids.iter().copied().collect();
-    // partition, min ISR, those beside broker 1, whether it may be stopped
+    // partition, min ISR, brokers that stop together with broker 1, whether it may be stopped
     let cases: &[(PartitionMetadata, usize, &[i32], bool)] = &[
         (partition(0, 1, &[1, 2, 3], &[1, 2, 3]), 2, &[], true),
         (partition(0, 1, &[1, 2, 3], &[1, 2]), 2, &[], false),
         (partition(0, 2, &[1, 2, 3], &[2, 3]), 2, &[], true),
         (partition(0, 2, &[1, 2, 3], &[2]), 2, &[], false),
         (partition(0, 1, &[1, 2, 3], &[1, 2]), 1, &[], true),
-        // Never more copies than writes need: to wait is to no avail.
+        // No more replicas than the min ISR: waiting would not help.
         (partition(0, 1, &[1, 2], &[1, 2]), 2, &[], true),
         (partition(0, 1, &[1], &[1]), 1, &[], true),
-        // Together with others.
+        // Broker 1 stops together with other brokers.
         (partition(0, 1, &[1, 2, 3], &[1, 2, 3]), 2, &[2], false),
         (partition(0, 1, &[1, 2, 3], &[1, 2, 3]), 1, &[2], true),
         (partition(0, 1, &[1, 2, 3], &[1, 2, 3]), 1, &[2, 3], false),
@@ -224,7 +224,7 @@ fn enough_stays_in_sync_for_writes() {
             partitions_below_min_isr_without(&metadata, &min(*least), 1, beside, &live(&[2, 3, 4]));
         assert_eq!(short.is_empty(), *may, "{p:?}, {least}, {beside:?}");
     }
-    // One that is listed and does not answer does not count.
+    // A broker that is in the ISR but does not respond does not count.
     let p = partition(0, 1, &[1, 2, 3], &[1, 2, 3]);
     let metadata = cluster(3, &[("t", &[p])]);
     assert!(!partitions_below_min_isr_without(&metadata, &min(2), 1, &[], &live(&[2])).is_empty());

@@ -1,15 +1,16 @@
-//! Limits of speed while replicas move: put on, taken off each replica in time, and those of others left alone.
+//! Replication throttles: set before a move, removed from each replica once it has caught up, and
+//! left alone if another tool has set them.
 
 use std::collections::BTreeMap;
 
 use sdtd_driver::ReplicaPlacement;
 use sdtd_plan_model::ResourceChange;
 
-use super::moves::{Bench, FETCHING, SENDING, SENDING_RATE};
+use super::moves::{Bench, FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS, SENDING_RATE};
 use crate::driver::KafkaDriver;
 
 #[tokio::test(start_paused = true)]
-async fn limits_are_put_on_before_and_taken_off_after() {
+async fn throttle_is_set_before_move_and_removed_afterwards() {
     let bench = Bench::new();
     let changes = bench.planned(Some(1 << 20)).await;
     assert!(
@@ -17,66 +18,82 @@ async fn limits_are_put_on_before_and_taken_off_after() {
         "{}",
         changes[0].text
     );
-    bench.make(&changes[0]).await.unwrap();
-    let did = bench.did();
-    let at = |word: &str| did.iter().position(|line| line.contains(word)).unwrap();
+    bench.apply(&changes[0]).await.unwrap();
+    let operations = bench.operations();
+    let at = |word: &str| {
+        operations
+            .iter()
+            .position(|line| line.contains(word))
+            .unwrap()
+    };
     assert!(
         at("broker 1: leader.replication.throttled.rate=1048576") < at("move velib-1"),
-        "{did:?}"
+        "{operations:?}"
     );
     assert!(
-        at(&format!("velib: {SENDING}=1:2,1:3,2:3")) < at("move velib-1"),
-        "{did:?}"
+        at(&format!("velib: {LEADER_THROTTLED_REPLICAS}=1:2,1:3,2:3")) < at("move velib-1"),
+        "{operations:?}"
     );
     assert!(
-        at(&format!("velib: {FETCHING}=1:1,2:1")) < at("move velib-1"),
-        "{did:?}"
+        at(&format!("velib: {FOLLOWER_THROTTLED_REPLICAS}=1:1,2:1")) < at("move velib-1"),
+        "{operations:?}"
     );
     assert!(
-        at("move velib-1") < at(&format!("velib: no {SENDING}")),
-        "{did:?}"
+        at("move velib-1") < at(&format!("velib: no {LEADER_THROTTLED_REPLICAS}")),
+        "{operations:?}"
     );
     assert_eq!(bench.limits(), BTreeMap::new());
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_has_caught_up_is_not_limited_while_others_are_copied() {
+async fn caught_up_replica_is_unthrottled_while_others_copy() {
     let bench = Bench::new();
     bench.sim.lock().unwrap().hangs = Some(2);
     let changes = bench.planned(Some(1 << 20)).await;
-    let error = bench.make(&changes[0]).await.unwrap_err();
+    let error = bench.apply(&changes[0]).await.unwrap_err();
     assert!(error.contains("velib-2"), "{error}");
-    let did = bench.did();
-    let set = did.iter().filter(|line| line.contains(FETCHING));
+    let operations = bench.operations();
+    let set = operations
+        .iter()
+        .filter(|line| line.contains(FOLLOWER_THROTTLED_REPLICAS));
     let set: Vec<&str> = set.map(|line| line.rsplit('=').next().unwrap()).collect();
-    // velib-1 has arrived, velib-2 never does. Once is enough.
-    assert_eq!(set, ["1:1,2:1", "2:1"], "{did:?}");
+    // velib-1 has caught up, velib-2 never does. The list is rewritten only once.
+    assert_eq!(set, ["1:1,2:1", "2:1"], "{operations:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn limits_of_others_stay_and_are_obeyed() {
+async fn foreign_throttles_are_kept() {
     let bench = Bench::new();
-    bench.set("topic velib", SENDING, "0:1");
-    bench.set("topic velib", FETCHING, "*");
+    bench.set("topic velib", LEADER_THROTTLED_REPLICAS, "0:1");
+    bench.set("topic velib", FOLLOWER_THROTTLED_REPLICAS, "*");
     bench.set("broker 1", SENDING_RATE, "77");
     let before = bench.limits();
     let changes = bench.planned(Some(1 << 20)).await;
-    bench.make(&changes[0]).await.unwrap();
+    bench.apply(&changes[0]).await.unwrap();
     assert_eq!(bench.limits(), before);
-    let did = bench.did();
+    let operations = bench.operations();
     assert!(
-        did.contains(&format!("topic velib: {SENDING}=0:1,1:2,1:3,2:3")),
-        "{did:?}"
+        operations.contains(&format!(
+            "topic velib: {LEADER_THROTTLED_REPLICAS}=0:1,1:2,1:3,2:3"
+        )),
+        "{operations:?}"
     );
     assert!(
-        !did.iter().any(|line| line.starts_with("broker 1: leader")),
-        "{did:?}"
+        !operations
+            .iter()
+            .any(|line| line.starts_with("broker 1: leader")),
+        "{operations:?}"
     );
-    assert!(!did.iter().any(|line| line.contains(FETCHING)), "{did:?}");
+    assert!(
+        !operations
+            .iter()
+            .any(|line| line.contains(FOLLOWER_THROTTLED_REPLICAS)),
+        "{operations:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn sweeping_takes_off_what_the_changes_name() {
+async fn cleanup_removes_throttles_of_recorded_changes() {
     let bench = Bench::new();
     let without = bench.planned(None).await;
     let none = bench
@@ -91,20 +108,20 @@ async fn sweeping_takes_off_what_the_changes_name() {
             KafkaDriver.plan_throttle_removal(call, &changes)
         })
         .await;
-    bench.set("topic velib", FETCHING, "1:1,2:1");
+    bench.set("topic velib", FOLLOWER_THROTTLED_REPLICAS, "1:1,2:1");
     bench.set("broker 1", SENDING_RATE, "1048576");
-    bench.make(&sweep.unwrap()).await.unwrap();
+    bench.apply(&sweep.unwrap()).await.unwrap();
     assert_eq!(bench.limits(), BTreeMap::new());
 }
 
 #[tokio::test(start_paused = true)]
-async fn rates_of_all_runs_that_were_cut_off_are_swept() {
+async fn cleanup_removes_rates_of_all_interrupted_runs() {
     let bench = Bench::new();
     let (first, second) = (
         bench.planned(Some(2000)).await,
         bench.planned(Some(8000)).await,
     );
-    // The second was cut off before it could sweep what the first had left.
+    // The second run was interrupted before it could remove the first run's throttle.
     let sweep = async |of: &[ResourceChange]| {
         let of = of.to_vec();
         let sweep = bench.with("replicas", async |call| {
@@ -116,7 +133,7 @@ async fn rates_of_all_runs_that_were_cut_off_are_swept() {
     bench.set("broker 1", SENDING_RATE, "2000");
     bench.set("broker 2", SENDING_RATE, "8000");
     bench.set("broker 3", SENDING_RATE, "77");
-    bench.make(&sweep(&left).await).await.unwrap();
-    let somebodys = BTreeMap::from([(format!("broker 3 {SENDING_RATE}"), "77".to_owned())]);
-    assert_eq!(bench.limits(), somebodys);
+    bench.apply(&sweep(&left).await).await.unwrap();
+    let foreign_rate = BTreeMap::from([(format!("broker 3 {SENDING_RATE}"), "77".to_owned())]);
+    assert_eq!(bench.limits(), foreign_rate);
 }

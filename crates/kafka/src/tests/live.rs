@@ -1,4 +1,5 @@
-//! A broker that takes its threads between half and double only.
+//! Dynamic config changes on a fake broker that, like Kafka, can at most halve or double its thread
+//! count in one step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -17,20 +18,20 @@ use kafka_protocol::protocol::{Decodable, StrBytes};
 use sdtd_catalog::parse_dynamic_keys;
 use sdtd_driver::{ChangeExecutor, DriverRequest, DynamicConfiguration};
 use sdtd_model::dialer::Dialer;
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::{DynamicConfig, DynamicConfigDrift};
 
 use super::driver::{call, service, view};
-use super::fake::{Asked, Fake, offers};
+use super::fake::{Fake, ReceivedRequest, offers};
 use crate::driver::KafkaDriver;
 
 const IO: &str = "num.io.threads";
 
-/// What it was started with, what it was given, and all that it was told to become.
+/// A broker's thread count: the value in its file, its dynamic override, and every applied value.
 #[derive(Default)]
 struct Broker {
     file: i64,
-    given: Option<i64>,
-    told: Vec<i64>,
+    dynamic: Option<i64>,
+    applied: Vec<i64>,
 }
 
 impl Broker {
@@ -41,8 +42,8 @@ impl Broker {
                 .with_value(Some(StrBytes::from_string(value.to_string())))
                 .with_source(source)
         };
-        let given = self.given.map(|value| synonym(value, 2));
-        let all = given
+        let dynamic = self.dynamic.map(|value| synonym(value, 2));
+        let all = dynamic
             .into_iter()
             .chain([synonym(self.file, 4), synonym(8, 5)]);
         let entry = DescribeConfigsResourceResult::default()
@@ -54,45 +55,46 @@ impl Broker {
         DescribeConfigsResponse::default().with_results(vec![result])
     }
 
-    fn alter(&mut self, asked: &Asked) -> IncrementalAlterConfigsResponse {
+    fn alter(&mut self, received: &ReceivedRequest) -> IncrementalAlterConfigsResponse {
         let request =
-            IncrementalAlterConfigsRequest::decode(&mut asked.body.clone(), asked.version).unwrap();
+            IncrementalAlterConfigsRequest::decode(&mut received.body.clone(), received.version)
+                .unwrap();
         let change = &request.resources[0].configs[0];
         let to: Option<i64> = change.value.as_ref().map(|value| value.parse().unwrap());
-        let (now, then) = (self.given.unwrap_or(self.file), to.unwrap_or(self.file));
+        let (now, then) = (self.dynamic.unwrap_or(self.file), to.unwrap_or(self.file));
         let far = then > now * 2 || then < now / 2;
         if !far && !request.validate_only {
-            self.given = to;
-            self.told.push(then);
+            self.dynamic = to;
+            self.applied.push(then);
         }
-        let answer =
+        let response =
             AlterConfigsResourceResponse::default().with_error_code(if far { 42 } else { 0 });
-        IncrementalAlterConfigsResponse::default().with_responses(vec![answer])
+        IncrementalAlterConfigsResponse::default().with_responses(vec![response])
     }
 }
 
 fn dial(broker: &Arc<Mutex<Broker>>) -> Arc<dyn Dialer> {
     let broker = Arc::clone(broker);
-    Arc::new(Fake::new(move |asked| {
+    Arc::new(Fake::new(move |received| {
         let mut broker = broker.lock().unwrap();
-        Some(match asked.key {
-            ApiKey::ApiVersions => asked.answer(&offers(&[
+        Some(match received.key {
+            ApiKey::ApiVersions => received.response(&offers(&[
                 (ApiKey::ApiVersions, 3),
                 (ApiKey::Metadata, 9),
                 (ApiKey::DescribeConfigs, 4),
                 (ApiKey::IncrementalAlterConfigs, 1),
             ])),
             ApiKey::Metadata => {
-                let one = MetadataResponseBroker::default()
+                let listed = MetadataResponseBroker::default()
                     .with_node_id(BrokerId(1))
                     .with_host(StrBytes::from_static_str("b1"))
                     .with_port(9092);
-                asked.answer(&MetadataResponse::default().with_brokers(vec![one]))
+                received.response(&MetadataResponse::default().with_brokers(vec![listed]))
             }
-            ApiKey::DescribeConfigs => asked.answer(&broker.describe()),
+            ApiKey::DescribeConfigs => received.response(&broker.describe()),
             ApiKey::IncrementalAlterConfigs => {
-                let answer = broker.alter(asked);
-                asked.answer(&answer)
+                let response = broker.alter(received);
+                received.response(&response)
             }
             _ => return None,
         })
@@ -110,13 +112,17 @@ fn live(before: &str, dynamic_config: &str) -> DynamicConfig {
     }
 }
 
-/// What is found out of a broker, and what it is told where that is done.
-async fn done(
-    (file, given): (i64, Option<i64>),
+/// Compares and applies a config. Returns the drift, and the values that the broker went through.
+async fn compare_and_apply(
+    (file, dynamic): (i64, Option<i64>),
     dynamic_config: &DynamicConfig,
 ) -> (DynamicConfigDrift, Vec<i64>) {
-    let told = Vec::new();
-    let broker = Arc::new(Mutex::new(Broker { file, given, told }));
+    let applied = Vec::new();
+    let broker = Arc::new(Mutex::new(Broker {
+        file,
+        dynamic,
+        applied,
+    }));
     let dial = dial(&broker);
     let (view, service) = (view(), service());
     let call = DriverRequest {
@@ -140,45 +146,45 @@ async fn done(
             .unwrap();
         assert!(again.change.is_empty(), "{again:?}");
     }
-    let told = broker.lock().unwrap().told.clone();
-    (found, told)
+    let applied = broker.lock().unwrap().applied.clone();
+    (found, applied)
 }
 
 #[tokio::test]
-async fn a_value_within_reach_is_given_at_once() {
-    let (found, told) = done((4, None), &live("4", "6")).await;
+async fn small_change_is_applied_in_one_step() {
+    let (found, applied) = compare_and_apply((4, None), &live("4", "6")).await;
     assert_eq!(found.change, ["num.io.threads 4 -> 6"]);
-    assert_eq!(told, [6]);
+    assert_eq!(applied, [6]);
 }
 
 #[tokio::test]
-async fn a_value_out_of_reach_is_none_that_it_takes_while_it_runs() {
-    let (found, told) = done((4, None), &live("4", "20")).await;
+async fn rejected_change_is_left_to_a_restart() {
+    let (found, applied) = compare_and_apply((4, None), &live("4", "20")).await;
     assert_eq!(found.not, ["num.io.threads 4 -> 20"]);
-    assert!(!found.left && told.is_empty());
+    assert!(!found.left && applied.is_empty());
 }
 
 #[tokio::test]
-async fn a_broker_that_was_given_something_gets_far_in_steps() {
-    // A restart would not bring it: what it was given counts more than its file.
-    let (found, told) = done((4, Some(6)), &live("6", "20")).await;
+async fn large_change_of_an_override_is_applied_in_steps() {
+    // A restart would not apply the value: the dynamic override takes precedence over the file.
+    let (found, applied) = compare_and_apply((4, Some(6)), &live("6", "20")).await;
     assert!(found.not.is_empty() && found.left);
-    assert_eq!(told, [12, 20]);
+    assert_eq!(applied, [12, 20]);
 }
 
 #[tokio::test]
-async fn what_hides_its_file_is_taken_away_step_by_step() {
-    let (found, told) = done((20, Some(6)), &live("20", "20")).await;
+async fn override_that_hides_the_file_is_removed_in_steps() {
+    let (found, applied) = compare_and_apply((20, Some(6)), &live("20", "20")).await;
     assert_eq!(found.change, ["num.io.threads 6 -> 20"]);
-    assert_eq!(told, [12, 20]);
-    let (_, told) = done((4, Some(30)), &live("4", "4")).await;
-    assert_eq!(told, [15, 8, 4]);
+    assert_eq!(applied, [12, 20]);
+    let (_, applied) = compare_and_apply((4, Some(30)), &live("4", "4")).await;
+    assert_eq!(applied, [15, 8, 4]);
 }
 
 #[tokio::test]
 async fn a_value_that_takes_many_steps_is_reached_too() {
     let far: i64 = 1 << 45;
     let wanted = live(&far.to_string(), &far.to_string());
-    let (_, told) = done((far, Some(1)), &wanted).await;
-    assert_eq!((told.len(), told.last()), (45, Some(&far)));
+    let (_, applied) = compare_and_apply((far, Some(1)), &wanted).await;
+    assert_eq!((applied.len(), applied.last()), (45, Some(&far)));
 }

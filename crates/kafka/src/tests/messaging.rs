@@ -22,16 +22,16 @@ use crate::wire::topic_name;
 
 #[tokio::test]
 async fn a_forbidden_topic_is_not_reported_as_unknown() {
-    let dialer: Arc<dyn Dialer> = Arc::new(Fake::new(|asked| {
-        Some(match asked.key {
+    let dialer: Arc<dyn Dialer> = Arc::new(Fake::new(|received| {
+        Some(match received.key {
             ApiKey::ApiVersions => {
-                asked.answer(&offers(&[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)]))
+                received.response(&offers(&[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)]))
             }
             ApiKey::Metadata => {
                 let topic = MetadataResponseTopic::default()
                     .with_name(Some(topic_name("velib")))
                     .with_error_code(ResponseError::TopicAuthorizationFailed.code());
-                asked.answer(&MetadataResponse::default().with_topics(vec![topic]))
+                received.response(&MetadataResponse::default().with_topics(vec![topic]))
             }
             _ => return None,
         })
@@ -55,7 +55,7 @@ async fn a_forbidden_topic_is_not_reported_as_unknown() {
 #[tokio::test]
 async fn new_and_moved_brokers_are_found_and_working_addresses_are_kept() {
     // The inventory has brokers 1 and 2 at ports 1 and 2. The metadata have 1 to 3 at 11 to 13.
-    let mut fake = Fake::new(|asked| {
+    let mut fake = Fake::new(|received| {
         let listed = (1..=3).map(|id| {
             MetadataResponseBroker::default()
                 .with_node_id(id.into())
@@ -63,12 +63,12 @@ async fn new_and_moved_brokers_are_found_and_working_addresses_are_kept() {
         });
         let metadata = MetadataResponse::default()
             .with_brokers(listed.collect())
-            .with_throttle_time_ms(asked.port.into());
-        Some(match asked.key {
+            .with_throttle_time_ms(received.port.into());
+        Some(match received.key {
             ApiKey::ApiVersions => {
-                asked.answer(&offers(&[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)]))
+                received.response(&offers(&[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)]))
             }
-            _ => asked.answer(&metadata),
+            _ => received.response(&metadata),
         })
     });
     fake.down = vec![2];
@@ -83,8 +83,8 @@ async fn new_and_moved_brokers_are_found_and_working_addresses_are_kept() {
         let mut ports = Vec::new();
         for broker in 1..=3 {
             let request = metadata_request(None);
-            let answer = client.send_to_broker(broker, &request, i16::MAX).await;
-            ports.push(answer.ok().map(|answer| answer.throttle_time_ms));
+            let response = client.send_to_broker(broker, &request, i16::MAX).await;
+            ports.push(response.ok().map(|response| response.throttle_time_ms));
         }
         ports
     };

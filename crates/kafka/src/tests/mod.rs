@@ -1,4 +1,4 @@
-//! Tests: against hand-made brokers at the other end of a pipe, librdkafka's simulated cluster, and tables.
+//! Unit tests against fake brokers behind a pipe, librdkafka's mock cluster, and metadata fixtures.
 
 pub(crate) mod driver;
 mod fake;

@@ -1,4 +1,4 @@
-//! Changes of where replicas are, made on a cluster that is hand-made as well.
+//! Replica reassignments, planned and applied on a simulated cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -8,8 +8,9 @@ use sdtd_driver::{
     ReplicaPlacementGoal,
 };
 use sdtd_model::dialer::Dialer;
-use sdtd_plan_model::service_change::{ReplicaChange, ReplicationThrottle};
-use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange, ServiceChange};
+use sdtd_plan_model::{
+    ClusterView, InstanceView, ReplicaChange, ReplicationThrottle, ResourceChange, ServiceChange,
+};
 
 use super::fake::Fake;
 use super::moving::{Sim, behaviour};
@@ -17,11 +18,11 @@ use crate::admin::MIN_ISR;
 use crate::driver::KafkaDriver;
 use crate::resource_change::replica_change;
 
-pub(super) const SENDING: &str = "leader.replication.throttled.replicas";
-pub(super) const FETCHING: &str = "follower.replication.throttled.replicas";
+pub(super) const LEADER_THROTTLED_REPLICAS: &str = "leader.replication.throttled.replicas";
+pub(super) const FOLLOWER_THROTTLED_REPLICAS: &str = "follower.replication.throttled.replicas";
 pub(super) const SENDING_RATE: &str = "leader.replication.throttled.rate";
 
-/// Three brokers of the driver's own cluster, on the ports of their numbers.
+/// A simulated cluster of three brokers, each listening on the port equal to its ID.
 pub(super) struct Bench {
     pub(super) view: ClusterView,
     dialer: Arc<dyn Dialer>,
@@ -33,7 +34,7 @@ impl Bench {
         Self::without(&[])
     }
 
-    /// These ports take no connection.
+    /// Creates a cluster in which these ports refuse connections.
     pub(super) fn without(down: &[u16]) -> Self {
         let member = |n: i32| {
             let member = serde_json::json!({
@@ -84,13 +85,13 @@ impl Bench {
         .await
     }
 
-    /// Broker 3 leaves, at so many bytes a second.
+    /// Plans the removal of broker 3, with a throttle in bytes per second.
     pub(super) async fn planned(&self, throttle: Option<u64>) -> Vec<ResourceChange> {
         let wanted = ReplicaPlacementGoal {
             throttle,
             ..self.leaves()
         };
-        self.spread(&wanted).await.unwrap()
+        self.plan_moves(&wanted).await.unwrap()
     }
 
     pub(super) fn leaves(&self) -> ReplicaPlacementGoal {
@@ -100,7 +101,7 @@ impl Bench {
         }
     }
 
-    pub(super) async fn spread(
+    pub(super) async fn plan_moves(
         &self,
         wanted: &ReplicaPlacementGoal,
     ) -> Result<Vec<ResourceChange>, String> {
@@ -110,7 +111,7 @@ impl Bench {
         asked.await.map_err(|problem| problem.cause)
     }
 
-    pub(super) async fn make(&self, change: &ResourceChange) -> Result<(), String> {
+    pub(super) async fn apply(&self, change: &ResourceChange) -> Result<(), String> {
         let made = self.with("replicas", async |call| {
             KafkaDriver.apply_change(call, change).await
         });
@@ -122,15 +123,15 @@ impl Bench {
             .await
     }
 
-    pub(super) fn did(&self) -> Vec<String> {
-        std::mem::take(&mut self.sim.lock().unwrap().did)
+    pub(super) fn operations(&self) -> Vec<String> {
+        std::mem::take(&mut self.sim.lock().unwrap().operations)
     }
 
     pub(super) fn limits(&self) -> BTreeMap<String, String> {
         self.sim.lock().unwrap().limits()
     }
 
-    /// A move that was begun by somebody and never ends.
+    /// Starts another tool's reassignment, which never completes.
     pub(super) fn stuck(&self, place: (String, i32), to: Vec<i32>) {
         let mut sim = self.sim.lock().unwrap();
         sim.stuck = true;
@@ -148,9 +149,9 @@ impl Bench {
 async fn a_leaving_broker_is_emptied() {
     let bench = Bench::new();
     let changes = bench.planned(None).await;
-    let told: Vec<&str> = changes.iter().map(|c| c.text.as_str()).collect();
+    let texts: Vec<&str> = changes.iter().map(|c| c.text.as_str()).collect();
     assert_eq!(
-        told,
+        texts,
         [
             "move 2 partitions, 1500 B: velib-2 [3] -> [1], velib-1 [2,3] -> [2,1]",
             "elect the preferred leaders of 2 partitions",
@@ -161,38 +162,38 @@ async fn a_leaving_broker_is_emptied() {
         ProbeAnswer::NotYet("broker 3 still has velib-1 and 1 more partitions".to_owned())
     );
     for change in &changes {
-        bench.make(change).await.unwrap();
+        bench.apply(change).await.unwrap();
     }
     assert_eq!(
-        bench.did(),
+        bench.operations(),
         ["move velib-2 [1]", "move velib-1 [2, 1]", "elect"]
     );
     assert!(bench.empty().await.is_yes());
     assert!(bench.planned(None).await.is_empty());
-    // Made again: there is nothing to do but the election, which changes nothing.
+    // Applying the changes again only repeats the election, which changes nothing.
     for change in &changes {
-        bench.make(change).await.unwrap();
+        bench.apply(change).await.unwrap();
     }
-    assert_eq!(bench.did(), ["elect"]);
+    assert_eq!(bench.operations(), ["elect"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_controller_that_does_not_answer_in_time_is_asked_only_for_what_has_not_begun() {
+async fn retry_after_controller_timeout_requests_only_unstarted_moves() {
     let bench = Bench::new();
     let changes = bench.planned(None).await;
     bench.sim.lock().unwrap().silent = 1;
     for change in &changes {
-        bench.make(change).await.unwrap();
+        bench.apply(change).await.unwrap();
     }
     assert_eq!(
-        bench.did(),
+        bench.operations(),
         ["move velib-2 [1]", "move velib-1 [2, 1]", "elect"]
     );
     assert!(bench.empty().await.is_yes());
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_half_done_goes_on() {
+async fn interrupted_move_is_resumed() {
     let bench = Bench::new();
     let changes = bench.planned(Some(1 << 20)).await;
     {
@@ -200,30 +201,35 @@ async fn what_is_half_done_goes_on() {
         sim.replicas.insert(("velib".to_owned(), 1), vec![2, 1]);
         sim.start(("velib".to_owned(), 2), vec![1]);
     }
-    // Limits of the run that was cut off.
-    bench.set("topic velib", SENDING, "1:2,1:3,2:3");
+    // The throttles of the interrupted run.
+    bench.set("topic velib", LEADER_THROTTLED_REPLICAS, "1:2,1:3,2:3");
     bench.set("broker 2", SENDING_RATE, "1048576");
-    // What is under way counts as decided, and is waited for.
+    // The ongoing move stays in the plan, and is waited for.
     let begun = ReplicaPlacementGoal {
         begun: changes.clone(),
         ..bench.leaves()
     };
-    let again = bench.spread(&begun).await.unwrap();
+    let again = bench.plan_moves(&begun).await.unwrap();
     assert!(
         again[0].text.contains("velib-2 [3] -> [1]"),
         "{}",
         again[0].text
     );
-    bench.make(&changes[0]).await.unwrap();
-    assert!(!bench.did().iter().any(|line| line.starts_with("move")));
+    bench.apply(&changes[0]).await.unwrap();
+    assert!(
+        !bench
+            .operations()
+            .iter()
+            .any(|line| line.starts_with("move"))
+    );
     assert_eq!(bench.limits(), BTreeMap::new());
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_somebody_else_moves_is_not_taken_for_ours() {
+async fn foreign_reassignment_is_not_adopted() {
     let bench = Bench::new();
     bench.stuck(("velib".to_owned(), 2), vec![1]);
-    let refused = bench.spread(&bench.leaves()).await.unwrap_err();
+    let refused = bench.plan_moves(&bench.leaves()).await.unwrap_err();
     assert!(
         refused.starts_with("somebody else is moving replicas now") && refused.contains("velib-2"),
         "{refused}"
@@ -232,42 +238,47 @@ async fn what_somebody_else_moves_is_not_taken_for_ours() {
         even: true,
         ..ReplicaPlacementGoal::default()
     };
-    assert!(bench.spread(&evened).await.is_err());
-    // Another number of copies of one topic neither waits for it nor limits it.
+    assert!(bench.plan_moves(&evened).await.is_err());
+    // Changing another topic's replication factor neither waits for that move nor throttles it.
     let kept = ReplicaPlacementGoal {
         replication: [("other".to_owned(), 2)].into(),
         ..ReplicaPlacementGoal::default()
     };
-    assert_eq!(bench.spread(&kept).await, Ok(Vec::new()));
+    assert_eq!(bench.plan_moves(&kept).await, Ok(Vec::new()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_plan_that_is_no_longer_true_takes_no_copies_away() {
+async fn stale_plan_removes_no_replicas() {
     let bench = Bench::new();
     let changes = bench.planned(None).await;
     let place = ("velib".to_owned(), 2);
     let mut sim = Sim::new();
     sim.replicas.insert(place.clone(), vec![3, 1, 2]);
     *bench.sim.lock().unwrap() = sim;
-    let refused = bench.make(&changes[0]).await.unwrap_err();
+    let refused = bench.apply(&changes[0]).await.unwrap_err();
     assert!(
         refused.contains("somebody else changed the partitions to move: velib-2"),
         "{refused}"
     );
     assert_eq!(bench.sim.lock().unwrap().replicas[&place], [3, 1, 2]);
-    assert!(!bench.did().iter().any(|line| line.starts_with("move")));
+    assert!(
+        !bench
+            .operations()
+            .iter()
+            .any(|line| line.starts_with("move"))
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn topics_that_nobody_names_get_as_many_copies_as_all_have_at_least() {
+async fn minimum_replication_factor_applies_to_topics_not_in_inventory() {
     let bench = Bench::new();
     bench.set("topic velib", MIN_ISR, "1");
     let more = ReplicaPlacementGoal {
         at_least: Some(3),
         ..ReplicaPlacementGoal::default()
     };
-    for change in bench.spread(&more).await.unwrap() {
-        bench.make(&change).await.unwrap();
+    for change in bench.plan_moves(&more).await.unwrap() {
+        bench.apply(&change).await.unwrap();
     }
     let copies = |n: i32| {
         let sim = bench.sim.lock().unwrap();
@@ -275,14 +286,14 @@ async fn topics_that_nobody_names_get_as_many_copies_as_all_have_at_least() {
     };
     assert_eq!((copies(1), copies(2)), (3, 3));
     let min_isr = format!("topic velib: {MIN_ISR}=2");
-    assert!(bench.did().contains(&min_isr));
-    // What the inventory names has what it says there.
+    assert!(bench.operations().contains(&min_isr));
+    // A topic in the inventory gets the inventory's replication factor.
     let named = ReplicaPlacementGoal {
         replication: [("velib".to_owned(), 2)].into(),
         ..more
     };
-    for change in bench.spread(&named).await.unwrap() {
-        bench.make(&change).await.unwrap();
+    for change in bench.plan_moves(&named).await.unwrap() {
+        bench.apply(&change).await.unwrap();
     }
     assert_eq!((copies(1), copies(2)), (2, 2));
 }
@@ -295,35 +306,36 @@ async fn min_isr_is_raised_although_the_moves_of_an_interrupted_run_are_complete
         at_least: Some(3),
         ..ReplicaPlacementGoal::default()
     };
-    let begun = bench.spread(&goal).await.unwrap();
-    bench.make(&begun[0]).await.unwrap();
+    let begun = bench.plan_moves(&goal).await.unwrap();
+    bench.apply(&begun[0]).await.unwrap();
     // Without an interrupted run, the setting is the user's choice.
-    assert_eq!(bench.spread(&goal).await, Ok(Vec::new()));
+    assert_eq!(bench.plan_moves(&goal).await, Ok(Vec::new()));
 
     goal.begun = begun;
-    let rest = bench.spread(&goal).await.unwrap();
+    let rest = bench.plan_moves(&goal).await.unwrap();
     let texts: Vec<&str> = rest.iter().map(|change| change.text.as_str()).collect();
     assert_eq!(texts, ["topic velib: min.insync.replicas = 2"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_of_a_move_that_has_just_ended_are_no_copies_wanted() {
-    // The controller says that all is over; brokers still name the replicas that have just been dropped.
+async fn stale_metadata_after_a_move_does_not_change_the_plan() {
+    // The controller lists no reassignment, but brokers still list the replicas that were just
+    // dropped.
     let bench = Bench::new();
-    let told = |n: i32, all: &[i32]| (("velib".to_owned(), n), (all.to_vec(), 2));
+    let stale = |n: i32, all: &[i32]| (("velib".to_owned(), n), (all.to_vec(), 2));
     let plain = bench.planned(None).await;
-    bench.sim.lock().unwrap().late = BTreeMap::from([told(1, &[2, 3, 1]), told(2, &[3, 1, 2])]);
+    bench.sim.lock().unwrap().late = BTreeMap::from([stale(1, &[2, 3, 1]), stale(2, &[3, 1, 2])]);
     assert_eq!(bench.planned(None).await, plain);
-    // A move that ends between two looks, and is known to brokers later still.
+    // A move that completes between two polls, and that the brokers learn of later still.
     let mut sim = Sim::new();
     sim.start(("velib".to_owned(), 2), vec![1]);
     sim.ends_soon(&("velib".to_owned(), 2));
-    sim.late = BTreeMap::from([told(2, &[1, 3])]);
+    sim.late = BTreeMap::from([stale(2, &[1, 3])]);
     *bench.sim.lock().unwrap() = sim;
     let after = bench.planned(None).await;
-    let told: Vec<&str> = after.iter().map(|c| c.text.as_str()).collect();
+    let texts: Vec<&str> = after.iter().map(|c| c.text.as_str()).collect();
     assert_eq!(
-        told,
+        texts,
         [
             "move 1 partition, 500 B: velib-1 [2,3] -> [2,1]",
             "elect the preferred leaders of 1 partition"
@@ -332,11 +344,11 @@ async fn replicas_of_a_move_that_has_just_ended_are_no_copies_wanted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_nothing_goes_on_partitions_are_named() {
+async fn stalled_move_error_names_its_partitions() {
     let bench = Bench::new();
     bench.sim.lock().unwrap().stuck = true;
     let changes = bench.planned(None).await;
-    let error = bench.make(&changes[0]).await.unwrap_err();
+    let error = bench.apply(&changes[0]).await.unwrap_err();
     assert!(
         error.contains("the moves make no progress: velib-2"),
         "{error}"
@@ -345,14 +357,17 @@ async fn where_nothing_goes_on_partitions_are_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_under_way_is_called_off_and_swept() {
+async fn cancellation_stops_moves_and_removes_throttles() {
     let bench = Bench::new();
     let changes = bench.planned(Some(1 << 20)).await;
-    bench.set("topic velib", SENDING, "0:1,1:2,1:3,2:3");
+    bench.set("topic velib", LEADER_THROTTLED_REPLICAS, "0:1,1:2,1:3,2:3");
     bench.set("broker 2", SENDING_RATE, "1048576");
     bench.set("broker 1", SENDING_RATE, "77");
     let mut left = bench.limits();
-    left.insert(format!("topic velib {SENDING}"), "0:1".to_owned());
+    left.insert(
+        format!("topic velib {LEADER_THROTTLED_REPLICAS}"),
+        "0:1".to_owned(),
+    );
     left.remove(&format!("broker 2 {SENDING_RATE}"));
     bench
         .sim
@@ -364,23 +379,23 @@ async fn what_is_under_way_is_called_off_and_swept() {
             KafkaDriver.plan_cancellation(call, &changes)
         })
         .await;
-    // One that was cut off itself is called off again.
+    // An interrupted cancellation is planned again.
     let off = [off.unwrap()];
     let off = bench
         .with("replicas", async |call| {
             KafkaDriver.plan_cancellation(call, &off)
         })
         .await;
-    bench.make(&off.unwrap()).await.unwrap();
+    bench.apply(&off.unwrap()).await.unwrap();
     assert_eq!(bench.limits(), left);
-    assert!(bench.did().contains(&"call off velib-2".to_owned()));
+    assert!(bench.operations().contains(&"call off velib-2".to_owned()));
     let sim = bench.sim.lock().unwrap();
     assert!(sim.moving.is_empty());
     assert_eq!(sim.replicas[&("velib".to_owned(), 2)], [3]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_two_runs_were_to_move_is_called_off_together() {
+async fn moves_of_two_runs_are_canceled_together() {
     let bench = Bench::new();
     let mut changes = bench.planned(None).await;
     let earlier = ReplicaChange::Cancel {
@@ -399,18 +414,18 @@ async fn what_two_runs_were_to_move_is_called_off_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_keeps_no_list_of_brokers_forgets_one_without_a_word() {
+async fn unregistering_a_broker_is_a_no_op_with_zookeeper() {
     let bench = Bench::new();
     let forget = bench.with("replicas", async |call| {
         KafkaDriver.plan_unregistration(call, &bench.view.members[2])
     });
     let forget = forget.await.unwrap();
     assert_eq!(forget.text, "unregister broker 3");
-    bench.make(&forget).await.unwrap();
+    bench.apply(&forget).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_new_copies_lack_of_their_leaders_is_known() {
+async fn progress_reports_bytes_that_new_replicas_lack() {
     let bench = Bench::new();
     let changes = bench.planned(Some(1000)).await;
     bench.stuck(("velib".to_owned(), 2), vec![1]);
@@ -418,7 +433,7 @@ async fn what_new_copies_lack_of_their_leaders_is_known() {
         KafkaDriver.change_progress(call, &changes[0]).await
     });
     let how = how.await.expect("it is known");
-    // velib-2 has 1000 bytes and velib-1 500, of which the new ones have nothing yet.
+    // velib-2 has 1000 bytes and velib-1 has 500; the new replicas are still empty.
     assert_eq!(how.remaining_bytes, Some(1500));
     let slow = how.stalled_problem.expect("it is throttled");
     assert!(
@@ -429,7 +444,7 @@ async fn what_new_copies_lack_of_their_leaders_is_known() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_starts_empty_is_filled_again_at_a_limited_speed() {
+async fn empty_broker_is_refilled_with_a_throttle() {
     let bench = Bench::new();
     let refilled = async |throttle| {
         let members = [&bench.view.members[1]];
@@ -446,38 +461,44 @@ async fn one_that_starts_empty_is_filled_again_at_a_limited_speed() {
     assert_eq!(refilled(None).await.before_start, [], "nothing limits it");
     let refilling = refilled(Some(1000)).await;
     let all = [&refilling.before_start[..], &refilling.after_start[..]].concat();
-    let told: Vec<&str> = all.iter().map(|c| c.text.as_str()).collect();
+    let texts: Vec<&str> = all.iter().map(|c| c.text.as_str()).collect();
     assert_eq!(
-        told[0],
+        texts[0],
         "throttle replication to brokers that start empty to 1000 B/s"
     );
     assert!(
-        told[1].starts_with("wait for all replicas of 1 partition to be back, "),
-        "{told:?}"
+        texts[1].starts_with("wait for all replicas of 1 partition to be back, "),
+        "{texts:?}"
     );
-    assert_eq!(told[2], "elect the preferred leaders of 1 partition");
+    assert_eq!(texts[2], "elect the preferred leaders of 1 partition");
 
-    // Before it starts: whoever has a copy sends it slowly, and it fetches slowly.
-    bench.make(&refilling.before_start[0]).await.unwrap();
+    // Before the broker starts, its fetching and the other replicas' sending are throttled.
+    bench.apply(&refilling.before_start[0]).await.unwrap();
     let limits = bench.limits();
     let of_topic = |key: &str| limits.get(&format!("topic velib {key}")).cloned();
-    assert_eq!(of_topic(SENDING).as_deref(), Some("1:3"));
-    assert_eq!(of_topic(FETCHING).as_deref(), Some("1:2"));
+    assert_eq!(of_topic(LEADER_THROTTLED_REPLICAS).as_deref(), Some("1:3"));
+    assert_eq!(
+        of_topic(FOLLOWER_THROTTLED_REPLICAS).as_deref(),
+        Some("1:2")
+    );
     assert_eq!(limits[&format!("broker 3 {SENDING_RATE}")], "1000");
-    // Whoever finds only this takes it off.
+    // A later run that finds only this change removes the throttle.
     let sweep = bench.with("replicas", async |call| {
         KafkaDriver.plan_throttle_removal(call, &refilling.before_start)
     });
     let sweep = sweep.await.expect("limits");
-    bench.make(&sweep).await.unwrap();
+    bench.apply(&sweep).await.unwrap();
     assert_eq!(bench.limits(), BTreeMap::new());
-    // With it the wait ends, and no replica was told to go anywhere.
-    bench.make(&refilling.before_start[0]).await.unwrap();
-    bench.did();
-    bench.make(&refilling.after_start[0]).await.unwrap();
+    // The wait removes the throttle at its end, and requests no reassignment.
+    bench.apply(&refilling.before_start[0]).await.unwrap();
+    bench.operations();
+    bench.apply(&refilling.after_start[0]).await.unwrap();
     assert_eq!(bench.limits(), BTreeMap::new());
     assert!(
-        !bench.did().iter().any(|did| did.contains("move")),
+        !bench
+            .operations()
+            .iter()
+            .any(|operations| operations.contains("move")),
         "it stays where it is"
     );
 }
@@ -486,7 +507,7 @@ async fn one_that_starts_empty_is_filled_again_at_a_limited_speed() {
 async fn a_partition_whose_loss_is_accepted_does_not_hold_up_the_moves() {
     let mut bench = Bench::new();
     bench.sim.lock().unwrap().leaderless = Some(0);
-    let refusal = bench.spread(&bench.leaves()).await.unwrap_err();
+    let refusal = bench.plan_moves(&bench.leaves()).await.unwrap_err();
     assert!(refusal.contains("have no leader: velib-0"), "{refusal}");
 
     bench.view.accepted_losses.insert("velib".to_owned());

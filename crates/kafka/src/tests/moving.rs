@@ -1,4 +1,4 @@
-//! A cluster of three brokers whose replicas move, behind the pipe.
+//! A simulated cluster of three brokers that supports partition reassignments.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -27,34 +27,34 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use super::fake::{Asked, Behaviour, offers};
+use super::fake::{Behaviour, ReceivedRequest, offers};
 
-type Place = (String, i32);
+type PartitionId = (String, i32);
 
-/// After so many looks at what is under way, it is done.
-const LOOKS: usize = 4;
+/// The number of `ListPartitionReassignments` polls after which a move completes.
+const POLLS_PER_MOVE: usize = 4;
 
-/// What the cluster is.
+/// The state of the simulated cluster.
 pub(super) struct Sim {
-    pub(super) replicas: BTreeMap<Place, Vec<i32>>,
-    /// Where replicas go, and how often that was looked at.
-    pub(super) moving: BTreeMap<Place, (Vec<i32>, usize)>,
+    pub(super) replicas: BTreeMap<PartitionId, Vec<i32>>,
+    /// For each moving partition: the target replicas, and the number of polls so far.
+    pub(super) moving: BTreeMap<PartitionId, (Vec<i32>, usize)>,
     /// Settings by `topic NAME` or `broker ID`.
     pub(super) configs: BTreeMap<String, BTreeMap<String, String>>,
-    /// What it was told to do.
-    pub(super) did: Vec<String>,
+    /// A log of the operations that clients have requested.
+    pub(super) operations: Vec<String>,
     /// Whether moves never end.
     pub(super) stuck: bool,
-    /// The partition of which a move never ends.
+    /// The partition whose move never completes.
     pub(super) hangs: Option<i32>,
     /// The partition that has no leader.
     pub(super) leaderless: Option<i32>,
-    /// How often moves are begun without an answer.
+    /// How many more `AlterPartitionReassignments` requests are executed without a response.
     pub(super) silent: usize,
-    /// How often it is asked what moves without an answer.
+    /// How many more `ListPartitionReassignments` requests get no response.
     pub(super) mute: usize,
-    /// What brokers still say of where replicas are, and how often.
-    pub(super) late: BTreeMap<Place, (Vec<i32>, usize)>,
+    /// Stale replica lists that brokers still report, each with a countdown of Metadata requests.
+    pub(super) late: BTreeMap<PartitionId, (Vec<i32>, usize)>,
 }
 
 impl Sim {
@@ -68,7 +68,7 @@ impl Sim {
             ]),
             moving: BTreeMap::new(),
             configs: BTreeMap::new(),
-            did: Vec::new(),
+            operations: Vec::new(),
             stuck: false,
             hangs: None,
             leaderless: None,
@@ -78,17 +78,17 @@ impl Sim {
         }
     }
 
-    /// A move begins.
-    pub(super) fn start(&mut self, place: Place, to: Vec<i32>) {
+    /// Starts a move.
+    pub(super) fn start(&mut self, place: PartitionId, to: Vec<i32>) {
         self.moving.insert(place, (to, 0));
     }
 
-    /// A move is over with the second look from now.
-    pub(super) fn ends_soon(&mut self, place: &Place) {
-        self.moving.get_mut(place).expect("a move").1 = LOOKS - 1;
+    /// Makes a move complete at the second poll from now.
+    pub(super) fn ends_soon(&mut self, place: &PartitionId) {
+        self.moving.get_mut(place).expect("a move").1 = POLLS_PER_MOVE - 1;
     }
 
-    /// All settings that are there.
+    /// Returns all settings of topics and brokers, by `RESOURCE KEY`.
     pub(super) fn limits(&self) -> BTreeMap<String, String> {
         let of = |(resource, all): (&String, &BTreeMap<String, String>)| {
             let line =
@@ -98,8 +98,8 @@ impl Sim {
         self.configs.iter().flat_map(of).collect()
     }
 
-    /// The replicas of a partition, those that are being filled among them.
-    fn all(&self, place: &Place) -> Vec<i32> {
+    /// Returns a partition's replicas, including those that are being added.
+    fn all(&self, place: &PartitionId) -> Vec<i32> {
         let mut all = self
             .moving
             .get(place)
@@ -121,7 +121,7 @@ impl Sim {
                 .with_host(StrBytes::from_static_str("b"))
                 .with_port(id)
         };
-        let partition = |(place, now): (&Place, &Vec<i32>)| {
+        let partition = |(place, now): (&PartitionId, &Vec<i32>)| {
             MetadataResponsePartition::default()
                 .with_partition_index(place.1)
                 .with_leader_id(BrokerId(if self.leaderless == Some(place.1) {
@@ -130,7 +130,7 @@ impl Sim {
                     now[0]
                 }))
                 .with_replica_nodes(match self.late.get(place) {
-                    Some((told, _)) => ids(told),
+                    Some((stale, _)) => ids(stale),
                     None => ids(&self.all(place)),
                 })
                 .with_isr_nodes(ids(now))
@@ -145,14 +145,14 @@ impl Sim {
     }
 
     fn list(&mut self) -> ListPartitionReassignmentsResponse {
-        for ((_, partition), (_, looks)) in &mut self.moving {
-            *looks += usize::from(!self.stuck && self.hangs != Some(*partition));
+        for ((_, partition), (_, polls)) in &mut self.moving {
+            *polls += usize::from(!self.stuck && self.hangs != Some(*partition));
         }
-        let done = |_: &Place, (_, looks): &mut (Vec<i32>, usize)| *looks > LOOKS;
+        let done = |_: &PartitionId, (_, polls): &mut (Vec<i32>, usize)| *polls > POLLS_PER_MOVE;
         for (place, (to, _)) in self.moving.extract_if(.., done) {
             self.replicas.insert(place, to);
         }
-        let partition = |(place, (to, _)): (&Place, &(Vec<i32>, usize))| {
+        let partition = |(place, (to, _)): (&PartitionId, &(Vec<i32>, usize))| {
             let old = &self.replicas[place];
             let without = |a: &[i32], b: &[i32]| {
                 let left: Vec<i32> = a.iter().copied().filter(|id| !b.contains(id)).collect();
@@ -183,19 +183,19 @@ impl Sim {
                 match p.replicas {
                     Some(to) => {
                         let to: Vec<i32> = to.iter().map(|id| id.0).collect();
-                        self.did.push(format!("move {label} {to:?}"));
+                        self.operations.push(format!("move {label} {to:?}"));
                         self.start(place, to);
                     }
                     None => {
-                        self.did.push(format!("call off {label}"));
+                        self.operations.push(format!("call off {label}"));
                         self.moving.remove(&place);
                     }
                 }
-                let answer = ReassignablePartitionResponse::default();
-                partitions.push(answer.with_partition_index(p.partition_index));
+                let response = ReassignablePartitionResponse::default();
+                partitions.push(response.with_partition_index(p.partition_index));
             }
-            let answer = ReassignableTopicResponse::default().with_name(topic.name);
-            topics.push(answer.with_partitions(partitions));
+            let response = ReassignableTopicResponse::default().with_name(topic.name);
+            topics.push(response.with_partitions(partitions));
         }
         AlterPartitionReassignmentsResponse::default().with_responses(topics)
     }
@@ -226,7 +226,7 @@ impl Sim {
         &mut self,
         request: IncrementalAlterConfigsRequest,
     ) -> IncrementalAlterConfigsResponse {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for r in request.resources {
             let what = resource(r.resource_type, &r.resource_name);
             for change in r.configs {
@@ -234,7 +234,7 @@ impl Sim {
                     self.configs.entry(what.clone()).or_default(),
                     change.name.to_string(),
                 );
-                self.did.push(
+                self.operations.push(
                     match change.value.filter(|_| change.config_operation == 0) {
                         Some(value) => {
                             of.insert(key.clone(), value.to_string());
@@ -247,11 +247,11 @@ impl Sim {
                     },
                 );
             }
-            let answer =
+            let response =
                 AlterConfigsResourceResponse::default().with_resource_type(r.resource_type);
-            answers.push(answer.with_resource_name(r.resource_name));
+            responses.push(response.with_resource_name(r.resource_name));
         }
-        IncrementalAlterConfigsResponse::default().with_responses(answers)
+        IncrementalAlterConfigsResponse::default().with_responses(responses)
     }
 
     /// Partition n has n times 500 bytes.
@@ -260,7 +260,7 @@ impl Sim {
             .replicas
             .iter()
             .filter(|(_, now)| now.contains(&broker));
-        let partition = |(place, _): (&Place, &Vec<i32>)| {
+        let partition = |(place, _): (&PartitionId, &Vec<i32>)| {
             let partition = DescribeLogDirsPartition::default().with_partition_index(place.1);
             partition.with_partition_size(500 * i64::from(place.1))
         };
@@ -284,7 +284,7 @@ fn name(text: &'static str) -> TopicName {
     TopicName(StrBytes::from_static_str(text))
 }
 
-/// What all its brokers do.
+/// Returns the request handler that all brokers of the simulated cluster share.
 pub(super) fn behaviour(sim: Arc<Mutex<Sim>>) -> Box<Behaviour> {
     let keys = [
         (ApiKey::ApiVersions, 3),
@@ -296,39 +296,39 @@ pub(super) fn behaviour(sim: Arc<Mutex<Sim>>) -> Box<Behaviour> {
         (ApiKey::AlterPartitionReassignments, 0),
         (ApiKey::ListPartitionReassignments, 0),
     ];
-    Box::new(move |asked: &Asked| {
+    Box::new(move |received: &ReceivedRequest| {
         let mut sim = sim.lock().unwrap();
-        let (mut body, version) = (asked.body.clone(), asked.version);
-        Some(match asked.key {
-            ApiKey::ApiVersions => asked.answer(&offers(&keys)),
-            ApiKey::Metadata => asked.answer(&sim.metadata()),
+        let (mut body, version) = (received.body.clone(), received.version);
+        Some(match received.key {
+            ApiKey::ApiVersions => received.response(&offers(&keys)),
+            ApiKey::Metadata => received.response(&sim.metadata()),
             ApiKey::ListPartitionReassignments if sim.mute > 0 => {
                 sim.mute -= 1;
                 Vec::new()
             }
-            ApiKey::ListPartitionReassignments => asked.answer(&sim.list()),
+            ApiKey::ListPartitionReassignments => received.response(&sim.list()),
             ApiKey::AlterPartitionReassignments => {
                 let request = AlterPartitionReassignmentsRequest::decode(&mut body, version);
-                let answer = sim.alter(request.unwrap());
+                let response = sim.alter(request.unwrap());
                 if sim.silent > 0 {
                     sim.silent -= 1;
-                    // The stream stays open, and nothing comes.
+                    // The stream stays open, but no response is sent.
                     return Some(Vec::new());
                 }
-                asked.answer(&answer)
+                received.response(&response)
             }
             ApiKey::DescribeConfigs => {
                 let request = DescribeConfigsRequest::decode(&mut body, version);
-                asked.answer(&sim.describe(request.unwrap()))
+                received.response(&sim.describe(request.unwrap()))
             }
             ApiKey::IncrementalAlterConfigs => {
                 let request = IncrementalAlterConfigsRequest::decode(&mut body, version);
-                asked.answer(&sim.configure(request.unwrap()))
+                received.response(&sim.configure(request.unwrap()))
             }
-            ApiKey::DescribeLogDirs => asked.answer(&sim.dirs(i32::from(asked.port))),
+            ApiKey::DescribeLogDirs => received.response(&sim.dirs(i32::from(received.port))),
             ApiKey::ElectLeaders => {
-                sim.did.push("elect".to_owned());
-                asked.answer(&ElectLeadersResponse::default())
+                sim.operations.push("elect".to_owned());
+                received.response(&ElectLeadersResponse::default())
             }
             _ => return None,
         })

@@ -1,4 +1,4 @@
-//! What it means to users that brokers stop, by where replicas are and move.
+//! The impact of broker restarts on clients, depending on replica placement and ongoing moves.
 
 use sdtd_driver::{OutageImpact, PlannedStops, RestartImpact};
 use sdtd_model::event::Problem;
@@ -7,17 +7,17 @@ use sdtd_plan_model::{InstanceView, ResourceChange};
 use super::moves::Bench;
 use crate::driver::KafkaDriver;
 
-/// What it means that these brokers are stopped, with this planned and that begun before.
+/// Assesses stopping these brokers, given the planned changes and those of an interrupted run.
 async fn outage(
     bench: &Bench,
     stopped: &[usize],
     planned: &[ResourceChange],
     begun: &[ResourceChange],
 ) -> OutageImpact {
-    asked(bench, stopped, planned, begun).await.unwrap()
+    try_outage(bench, stopped, planned, begun).await.unwrap()
 }
 
-async fn asked(
+async fn try_outage(
     bench: &Bench,
     stopped: &[usize],
     planned: &[ResourceChange],
@@ -37,7 +37,7 @@ async fn asked(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_controller_that_answers_late_does_not_hide_what_has_one_copy_only() {
+async fn slow_controller_does_not_hide_unreplicated_partitions() {
     let bench = Bench::new();
     bench.sim.lock().unwrap().mute = 2;
     let all = outage(&bench, &[3], &[], &[]).await;
@@ -45,22 +45,22 @@ async fn a_controller_that_answers_late_does_not_hide_what_has_one_copy_only() {
         all.unavailable,
         ["topic velib, partition 2: only on broker 3"]
     );
-    // One that never answers does not mean that nobody moves anything.
+    // A controller that never responds is an error: it does not prove that no moves are ongoing.
     bench.sim.lock().unwrap().mute = usize::MAX;
-    let problem = asked(&bench, &[3], &[], &[]).await.unwrap_err();
+    let problem = try_outage(&bench, &[3], &[], &[]).await.unwrap_err();
     let cause = &problem.cause;
     assert!(
         cause.starts_with("the effect of the restarts is unknown: ") && cause.contains("no answer"),
         "{cause}"
     );
     assert!(problem.help.is_some());
-    // Nobody is served by brokers of which none takes a connection.
+    // If no broker accepts connections, no client is served, so a restart has no impact.
     let down = Bench::without(&[1, 2, 3]);
     assert_eq!(outage(&down, &[3], &[], &[]).await, OutageImpact::default());
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_has_one_copy_only_is_named_before_its_broker_stops() {
+async fn unreplicated_partitions_are_reported_before_their_broker_stops() {
     let bench = Bench::new();
     let all = outage(&bench, &[1, 2, 3], &[], &[]).await;
     assert_eq!(
@@ -78,14 +78,14 @@ async fn what_has_one_copy_only_is_named_before_its_broker_stops() {
         outage(&bench, &[2], &[], &[]).await,
         OutageImpact::default()
     );
-    // It is elsewhere by then.
+    // The plan moves the partition away before the restart.
     let planned = bench.planned(None).await;
     let moved = outage(&bench, &[3], &planned, &[]).await;
     assert_eq!(moved, OutageImpact::default());
 }
 
 #[tokio::test(start_paused = true)]
-async fn moves_of_somebody_else_are_waited_for_by_the_user() {
+async fn foreign_reassignment_forbids_a_restart() {
     let bench = Bench::new();
     let ours = bench.planned(None).await;
     bench.stuck(("velib".to_owned(), 2), vec![1]);
@@ -93,7 +93,7 @@ async fn moves_of_somebody_else_are_waited_for_by_the_user() {
     let cause = &foreign.forbidden[0].cause;
     assert!(cause.ends_with("velib-2 (to broker 1)"), "{cause}");
     assert!(foreign.forbidden[0].help.is_some());
-    // This program's own, of this run or of one that was cut off.
+    // sdtd's own moves, of this run or of an interrupted run, do not forbid the restart.
     for (planned, begun) in [(&ours[..], &[][..]), (&[], &ours)] {
         let own = outage(&bench, &[2], planned, begun).await;
         assert_eq!(own.forbidden, [], "{own:?}");

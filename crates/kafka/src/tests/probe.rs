@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use super::cluster;
-use super::fake::{Asked, Fake, SOON, offers};
+use super::fake::{Fake, ReceivedRequest, SHORT_TIMEOUT, offers};
 use crate::admin::KafkaClient;
 use crate::messaging::single_message::{FoundMessage, encode_message, find_message};
 use crate::topics::list::PROBE_PREFIX;
@@ -31,7 +31,7 @@ use crate::wire::{BrokerEndpoint, BrokerError};
 const NOW: u64 = 0x6b01_5000;
 
 #[test]
-fn only_old_topics_of_exactly_the_probes_names_are_swept() {
+fn only_old_topics_with_exact_probe_names_are_deleted() {
     let names = [
         ("6b01500000000000", false),  // made now
         ("6b014e0000000001", false),  // eight minutes ago
@@ -39,7 +39,7 @@ fn only_old_topics_of_exactly_the_probes_names_are_swept() {
         ("6b015fffffffffff", false),  // by a clock that is ahead
         ("6b014d000000000", false),   // too short
         ("6b014d00000000010", false), // too long
-        ("6B014D0000000001", false),  // not as it writes them
+        ("6B014D0000000001", false),  // upper case
         ("6b014d000000000g", false),
         ("+b014d0000000001", false),
         ("", false),
@@ -61,14 +61,14 @@ fn only_old_topics_of_exactly_the_probes_names_are_swept() {
     }
 }
 
-/// Batches as a broker keeps them: each with the offset it was given.
+/// Encodes batches as a broker stores them, each with its assigned offset.
 fn stored(payloads: &[&str]) -> BytesMut {
     let mut log = BytesMut::new();
     for (offset, payload) in (0_i64..).zip(payloads) {
-        let mut one = BytesMut::from(&encode_message(payload.as_bytes()).unwrap()[..]);
-        // The checksum does not cover it.
-        one[..8].copy_from_slice(&offset.to_be_bytes());
-        log.extend_from_slice(&one);
+        let mut batch = BytesMut::from(&encode_message(payload.as_bytes()).unwrap()[..]);
+        // The CRC does not cover the base offset.
+        batch[..8].copy_from_slice(&offset.to_be_bytes());
+        log.extend_from_slice(&batch);
     }
     log
 }
@@ -86,7 +86,7 @@ fn a_message_is_found_by_its_offset() {
 }
 
 #[test]
-fn what_is_cut_off_or_changed_is_never_taken_for_the_message() {
+fn truncated_or_corrupt_batch_yields_no_message() {
     let log = stored(&["message"]);
     for cut in 0..log.len() {
         assert!(
@@ -97,25 +97,25 @@ fn what_is_cut_off_or_changed_is_never_taken_for_the_message() {
             "{cut}"
         );
     }
-    for place in 8..log.len() {
+    for index in 8..log.len() {
         for bit in 0..8 {
             let mut changed = log.clone();
-            changed[place] ^= 1 << bit;
+            changed[index] ^= 1 << bit;
             let found = find_message(changed.freeze(), 0);
-            // The leader's epoch is the broker's to write.
-            let free = (12..16).contains(&place);
+            // The CRC does not cover the leader epoch, which the broker sets.
+            let is_unchecked = (12..16).contains(&index);
             assert_eq!(
                 matches!(found, Ok(Some(_))),
-                free,
-                "{place} {bit}: {found:?}"
+                is_unchecked,
+                "{index} {bit}: {found:?}"
             );
         }
     }
 }
 
-/// Two brokers; every topic asked for by name is there, with a partition led by each.
-fn two_brokers(asked: &Asked) -> Vec<u8> {
-    let request = MetadataRequest::decode(&mut asked.body.clone(), asked.version).unwrap();
+/// Responds with two brokers. Every requested topic exists, with a partition led by each broker.
+fn two_brokers(received: &ReceivedRequest) -> Vec<u8> {
+    let request = MetadataRequest::decode(&mut received.body.clone(), received.version).unwrap();
     let broker = |id: i32| {
         MetadataResponseBroker::default()
             .with_node_id(BrokerId(id))
@@ -132,7 +132,7 @@ fn two_brokers(asked: &Asked) -> Vec<u8> {
             .with_name(t.name)
             .with_partitions(vec![led(0), led(1)])
     });
-    asked.answer(
+    received.response(
         &MetadataResponse::default()
             .with_brokers(vec![broker(1), broker(2)])
             .with_controller_id(BrokerId(1))
@@ -140,7 +140,7 @@ fn two_brokers(asked: &Asked) -> Vec<u8> {
     )
 }
 
-/// How a cluster answers the making of a topic and the search for a group's coordinator.
+/// The error codes with which a cluster responds to `CreateTopics` and `FindCoordinator`.
 #[derive(Default)]
 struct Codes {
     topic: i16,
@@ -150,13 +150,13 @@ struct Codes {
 /// What was deleted: `topic` or `group`, in order.
 type Deleted = Arc<Mutex<Vec<&'static str>>>;
 
-/// A cluster that answers with these codes, and records what is deleted.
+/// Returns a client of a cluster that responds with these codes, and records what is deleted.
 fn with_codes(codes: Codes) -> (KafkaClient, Deleted) {
     let deleted = Deleted::default();
     let record = Arc::clone(&deleted);
-    let fake = Fake::new(move |asked| {
-        Some(match asked.key {
-            ApiKey::ApiVersions => asked.answer(&offers(&[
+    let fake = Fake::new(move |received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => received.response(&offers(&[
                 (ApiKey::ApiVersions, 3),
                 (ApiKey::Metadata, 9),
                 (ApiKey::CreateTopics, 5),
@@ -166,30 +166,32 @@ fn with_codes(codes: Codes) -> (KafkaClient, Deleted) {
                 (ApiKey::OffsetFetch, 7),
                 (ApiKey::DeleteGroups, 2),
             ])),
-            ApiKey::FindCoordinator => asked.answer(
+            ApiKey::FindCoordinator => received.response(
                 &FindCoordinatorResponse::default()
                     .with_error_code(codes.coordinator)
                     .with_node_id(BrokerId(1)),
             ),
-            ApiKey::OffsetCommit => asked.answer(&OffsetCommitResponse::default()),
+            ApiKey::OffsetCommit => received.response(&OffsetCommitResponse::default()),
             ApiKey::OffsetFetch => {
                 let partition = OffsetFetchResponsePartition::default().with_committed_offset(0);
                 let topic = OffsetFetchResponseTopic::default().with_partitions(vec![partition]);
-                asked.answer(&OffsetFetchResponse::default().with_topics(vec![topic]))
+                received.response(&OffsetFetchResponse::default().with_topics(vec![topic]))
             }
             ApiKey::DeleteGroups => {
-                let groups = DeleteGroupsRequest::decode(&mut asked.body.clone(), asked.version);
+                let groups =
+                    DeleteGroupsRequest::decode(&mut received.body.clone(), received.version);
                 let names = groups.unwrap().groups_names;
                 assert!(names.iter().all(|name| name.starts_with(PROBE_PREFIX)));
                 record.lock().unwrap().push("group");
-                asked.answer(&DeleteGroupsResponse::default())
+                received.response(&DeleteGroupsResponse::default())
             }
             ApiKey::CreateTopics => {
                 let result = CreatableTopicResult::default().with_error_code(codes.topic);
-                asked.answer(&CreateTopicsResponse::default().with_topics(vec![result]))
+                received.response(&CreateTopicsResponse::default().with_topics(vec![result]))
             }
             ApiKey::DeleteTopics => {
-                let names = DeleteTopicsRequest::decode(&mut asked.body.clone(), asked.version);
+                let names =
+                    DeleteTopicsRequest::decode(&mut received.body.clone(), received.version);
                 assert!(
                     names
                         .unwrap()
@@ -198,23 +200,23 @@ fn with_codes(codes: Codes) -> (KafkaClient, Deleted) {
                         .all(|n| n.starts_with(PROBE_PREFIX))
                 );
                 record.lock().unwrap().push("topic");
-                asked.answer(&DeleteTopicsResponse::default())
+                received.response(&DeleteTopicsResponse::default())
             }
-            _ => two_brokers(asked),
+            _ => two_brokers(received),
         })
     });
     let bootstrap = vec![BrokerEndpoint::new("b", 1)];
     (
-        KafkaClient::new(Arc::new(fake), bootstrap).with_timeout(SOON),
+        KafkaClient::new(Arc::new(fake), bootstrap).with_timeout(SHORT_TIMEOUT),
         deleted,
     )
 }
 
-/// Broker 1 answers at once, broker 2 never.
-struct HalfDeaf;
+/// An exchange in which broker 1 responds immediately, and broker 2 never.
+struct SecondBrokerHangs;
 
 #[async_trait::async_trait]
-impl MessageExchange for HalfDeaf {
+impl MessageExchange for SecondBrokerHangs {
     async fn write_message(
         &self,
         message: &OutgoingMessage,
@@ -237,9 +239,9 @@ impl MessageExchange for HalfDeaf {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_hangs_is_named_and_the_topic_deleted() {
+async fn hanging_broker_is_reported_and_topic_is_deleted() {
     let (client, deleted) = with_codes(Codes::default());
-    let report = run_message_probe(&client, &HalfDeaf, Duration::from_millis(20))
+    let report = run_message_probe(&client, &SecondBrokerHangs, Duration::from_millis(20))
         .await
         .unwrap();
     assert!(report.brokers[&1].is_ok() && !report.is_successful());
@@ -259,13 +261,13 @@ async fn a_broker_that_hangs_is_named_and_the_topic_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_whose_offsets_topic_is_broken_is_not_good() {
+async fn broken_offsets_topic_fails_the_probe() {
     let coordinator = ResponseError::CoordinatorNotAvailable.code();
     let (client, deleted) = with_codes(Codes {
         coordinator,
         ..Codes::default()
     });
-    let report = run_message_probe(&client, &HalfDeaf, Duration::from_millis(20))
+    let report = run_message_probe(&client, &SecondBrokerHangs, Duration::from_millis(20))
         .await
         .unwrap();
     assert!(report.brokers[&1].is_ok() && !report.is_successful());
@@ -275,12 +277,12 @@ async fn a_cluster_whose_offsets_topic_is_broken_is_not_good() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_topic_is_deleted_though_making_it_seemed_to_fail() {
+async fn topic_is_deleted_even_if_its_creation_reported_an_error() {
     let (client, deleted) = with_codes(Codes {
         topic: ResponseError::UnknownServerError.code(),
         ..Codes::default()
     });
-    let error = run_message_probe(&client, &HalfDeaf, SOON)
+    let error = run_message_probe(&client, &SecondBrokerHangs, SHORT_TIMEOUT)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("UNKNOWN_SERVER"), "{error}");
@@ -293,7 +295,7 @@ async fn the_probe_goes_on_if_its_topic_appears_after_a_timeout() {
         topic: ResponseError::RequestTimedOut.code(),
         ..Codes::default()
     });
-    let report = run_message_probe(&client, &HalfDeaf, Duration::from_millis(20))
+    let report = run_message_probe(&client, &SecondBrokerHangs, Duration::from_millis(20))
         .await
         .unwrap();
     assert!(report.brokers[&1].is_ok());

@@ -1,4 +1,4 @@
-//! Against librdkafka's simulated cluster, over real sockets.
+//! Verification against librdkafka's mock cluster, over real sockets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ async fn message_to_each(client: &KafkaClient, via: &dyn MessageExchange) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_metadata_is_understood() {
+async fn metadata_is_decoded() {
     let (_cluster, client) = simulated();
     let metadata = client.fetch_metadata().await.unwrap();
     assert_eq!(metadata.brokers.len(), 3);
@@ -52,13 +52,13 @@ async fn the_metadata_is_understood() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_come_back_through_the_own_client() {
+async fn messages_round_trip_through_own_client() {
     let (_cluster, client) = simulated();
     message_to_each(&client, &OwnExchange(&client)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_come_back_through_librdkafka() {
+async fn messages_round_trip_through_librdkafka() {
     let (_cluster, client) = simulated();
     message_to_each(&client, &RdkafkaExchange::new(&client)).await;
 }
@@ -71,7 +71,7 @@ async fn messages_of_librdkafka_are_read_by_the_own_client() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_broker_is_asked_when_one_dies() {
+async fn client_fails_over_when_a_broker_dies() {
     let (cluster, client) = simulated();
     client.fetch_metadata().await.unwrap();
     cluster.broker_down(1).unwrap();

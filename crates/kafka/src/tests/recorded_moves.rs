@@ -1,16 +1,17 @@
-//! Unfinished moves that version 0.1.0 wrote on hosts: before changes had a tag.
+//! Compatibility with the records of unfinished moves that version 0.1.0 wrote on hosts, before
+//! changes had a tag.
 
 use sdtd_driver::ReplicaPlacement;
-use sdtd_plan_model::move_records::{
-    MoveRecordLine, MovesByRole, RoleMoves, format_move_records, parse_move_records,
+use sdtd_plan_model::{
+    MoveRecordLine, MovesByRole, ReplicaChange, ResourceChange, RoleMoves, ServiceChange,
+    format_move_records, parse_move_records,
 };
-use sdtd_plan_model::service_change::ReplicaChange;
-use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::moves::Bench;
 use crate::driver::KafkaDriver;
 
-/// As it was written: the replicas of three brokers raised, a run called off, and a member that starts empty.
+/// Real records of three runs: a raised replication factor on three brokers, a cancellation, and a
+/// member that starts empty.
 const RECORDED: &str = include_str!("recorded-moves-0.1.0.jsonl");
 
 fn replicas(change: &ResourceChange) -> &ReplicaChange {
@@ -21,7 +22,7 @@ fn replicas(change: &ResourceChange) -> &ReplicaChange {
 }
 
 #[test]
-fn all_changes_of_an_earlier_version_are_understood() {
+fn all_changes_of_version_0_1_are_parsed() {
     let lines = parse_move_records(RECORDED);
     let counts = lines
         .iter()
@@ -34,7 +35,7 @@ fn all_changes_of_an_earlier_version_are_understood() {
         .iter()
         .flat_map(|line| line.changes.iter().chain(&line.refill));
     for change in changes {
-        // The text was made of the same data.
+        // The recorded text was generated from the same data, in the old wording.
         let text = replicas(change).to_string();
         let waits = change
             .text
@@ -53,7 +54,7 @@ fn all_changes_of_an_earlier_version_are_understood() {
 }
 
 #[test]
-fn what_is_written_today_says_the_same() {
+fn old_records_round_trip_through_current_format() {
     let lines = parse_move_records(RECORDED);
     let moves = |line: &MoveRecordLine| {
         let moves = RoleMoves {
@@ -71,15 +72,19 @@ fn what_is_written_today_says_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn moves_of_an_earlier_version_are_cancelled_and_lose_their_limits() {
+async fn old_moves_are_canceled_and_their_throttles_removed() {
     let bench = Bench::new();
     let lines = parse_move_records(RECORDED);
-    bench.set("topic velib", super::moves::SENDING, "0:1,1:2,1:3,2:3");
+    bench.set(
+        "topic velib",
+        super::moves::LEADER_THROTTLED_REPLICAS,
+        "0:1,1:2,1:3,2:3",
+    );
     bench.set("broker 1", super::moves::SENDING_RATE, "1048576");
     let cancellation = bench.with("replicas", async |call| {
         KafkaDriver.plan_cancellation(call, &lines[0].changes)
     });
-    bench.make(&cancellation.await.unwrap()).await.unwrap();
+    bench.apply(&cancellation.await.unwrap()).await.unwrap();
     assert!(bench.limits().is_empty(), "{:?}", bench.limits());
 }
 

@@ -1,4 +1,4 @@
-//! Which broker is asked, and what happens when it is the wrong one.
+//! Request routing: bootstrap brokers, controller failover, and reconnects.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,13 +12,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use super::fake::{Asked, Fake, SOON, offers};
+use super::fake::{Fake, ReceivedRequest, SHORT_TIMEOUT, offers};
 use crate::admin::{KafkaClient, NewTopic};
 use crate::wire::{BrokerEndpoint, BrokerError};
 
 const NOT_CONTROLLER: i16 = 41;
 
-fn versions(asked: &Asked, quorum: bool) -> Vec<u8> {
+fn versions(received: &ReceivedRequest, quorum: bool) -> Vec<u8> {
     let mut keys = vec![
         (ApiKey::ApiVersions, 3),
         (ApiKey::Metadata, 9),
@@ -28,7 +28,7 @@ fn versions(asked: &Asked, quorum: bool) -> Vec<u8> {
     if quorum {
         keys.push((ApiKey::DescribeQuorum, 0));
     }
-    asked.answer(&offers(&keys))
+    received.response(&offers(&keys))
 }
 
 /// Brokers 1 to 3 at the ports of the same number.
@@ -44,22 +44,23 @@ fn brokers(controller: i32) -> MetadataResponse {
         .with_controller_id(BrokerId(controller))
 }
 
-fn created(asked: &Asked, code: i16) -> Vec<u8> {
-    let request = CreateTopicsRequest::decode(&mut asked.body.clone(), asked.version).unwrap();
+fn created(received: &ReceivedRequest, code: i16) -> Vec<u8> {
+    let request =
+        CreateTopicsRequest::decode(&mut received.body.clone(), received.version).unwrap();
     let result = |t: kafka_protocol::messages::create_topics_request::CreatableTopic| {
         CreatableTopicResult::default()
             .with_name(t.name)
             .with_error_code(code)
     };
     let results = request.topics.into_iter().map(result).collect();
-    asked.answer(&CreateTopicsResponse::default().with_topics(results))
+    received.response(&CreateTopicsResponse::default().with_topics(results))
 }
 
 fn client(fake: Fake, ports: &[u16]) -> (KafkaClient, Arc<Fake>) {
     let fake = Arc::new(fake);
     let bootstrap = ports.iter().map(|p| BrokerEndpoint::new("b", *p)).collect();
     (
-        KafkaClient::new(fake.clone(), bootstrap).with_timeout(SOON),
+        KafkaClient::new(fake.clone(), bootstrap).with_timeout(SHORT_TIMEOUT),
         fake,
     )
 }
@@ -75,10 +76,10 @@ fn topic() -> NewTopic {
 
 #[tokio::test(start_paused = true)]
 async fn every_bootstrap_broker_is_tried() {
-    let mut fake = Fake::new(|asked| {
-        Some(match asked.key {
-            ApiKey::ApiVersions => versions(asked, false),
-            _ => asked.answer(&brokers(2)),
+    let mut fake = Fake::new(|received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => versions(received, false),
+            _ => received.response(&brokers(2)),
         })
     });
     fake.down = vec![7, 8];
@@ -86,12 +87,12 @@ async fn every_bootstrap_broker_is_tried() {
     let metadata = client.fetch_metadata().await.unwrap();
     assert_eq!((metadata.controller, metadata.brokers.len()), (Some(2), 3));
     client.fetch_metadata().await.unwrap();
-    // The second question goes over the connection that is there.
+    // The second request reuses the open connection.
     assert_eq!(*fake.dialled.lock().unwrap(), [7, 8, 3]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_nobody_answers_each_is_named() {
+async fn error_names_every_unreachable_broker() {
     let mut fake = Fake::new(|_| None);
     fake.down = vec![7];
     let (client, _) = client(fake, &[7, 8]);
@@ -103,17 +104,17 @@ async fn when_nobody_answers_each_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_next_controller_is_asked_when_it_has_moved() {
-    let asked_for = AtomicUsize::new(0);
-    let fake = Fake::new(move |asked| {
-        Some(match (asked.key, asked.port) {
-            (ApiKey::ApiVersions, _) => versions(asked, false),
+async fn request_is_retried_at_the_new_controller() {
+    let request_count = AtomicUsize::new(0);
+    let fake = Fake::new(move |received| {
+        Some(match (received.key, received.port) {
+            (ApiKey::ApiVersions, _) => versions(received, false),
             (ApiKey::Metadata, _) => {
-                let n = asked_for.fetch_add(1, Ordering::SeqCst);
-                asked.answer(&brokers([2, -1, 3][n.min(2)]))
+                let n = request_count.fetch_add(1, Ordering::SeqCst);
+                received.response(&brokers([2, -1, 3][n.min(2)]))
             }
-            (_, 3) => created(asked, 0),
-            _ => created(asked, NOT_CONTROLLER),
+            (_, 3) => created(received, 0),
+            _ => created(received, NOT_CONTROLLER),
         })
     });
     let (client, _) = client(fake, &[1]);
@@ -121,18 +122,19 @@ async fn the_next_controller_is_asked_when_it_has_moved() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_controller_on_a_host_that_is_off_is_asked_for_anew() {
-    let asked_for = AtomicUsize::new(0);
-    let fake = Fake::new(move |asked| {
-        Some(match (asked.key, asked.port) {
-            // What a forward to a host that is off does: it takes the connection, and is silent.
+async fn controller_on_powered_off_host_is_looked_up_again() {
+    let request_count = AtomicUsize::new(0);
+    let fake = Fake::new(move |received| {
+        Some(match (received.key, received.port) {
+            // Like a tunnel to a powered-off host: the connection is accepted, but no response
+            // comes.
             (_, 2) => Vec::new(),
-            (ApiKey::ApiVersions, _) => versions(asked, false),
+            (ApiKey::ApiVersions, _) => versions(received, false),
             (ApiKey::Metadata, _) => {
-                let n = asked_for.fetch_add(1, Ordering::SeqCst);
-                asked.answer(&brokers([2, 3][n.min(1)]))
+                let n = request_count.fetch_add(1, Ordering::SeqCst);
+                received.response(&brokers([2, 3][n.min(1)]))
             }
-            _ => created(asked, 0),
+            _ => created(received, 0),
         })
     });
     let (client, _) = client(fake, &[1]);
@@ -140,12 +142,12 @@ async fn a_controller_on_a_host_that_is_off_is_asked_for_anew() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_refusal_is_told_and_not_repeated() {
-    let fake = Fake::new(|asked| {
-        Some(match asked.key {
-            ApiKey::ApiVersions => versions(asked, false),
-            ApiKey::Metadata => asked.answer(&brokers(1)),
-            _ => created(asked, 38),
+async fn non_retriable_error_is_reported_without_retry() {
+    let fake = Fake::new(|received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => versions(received, false),
+            ApiKey::Metadata => received.response(&brokers(1)),
+            _ => created(received, 38),
         })
     });
     let (client, _) = client(fake, &[1]);
@@ -158,11 +160,11 @@ async fn another_refusal_is_told_and_not_repeated() {
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_closed_while_idle_is_replaced() {
-    let asked_for = AtomicUsize::new(0);
-    let fake = Fake::new(move |asked| match asked.key {
-        ApiKey::ApiVersions => Some(versions(asked, false)),
-        _ if asked_for.fetch_add(1, Ordering::SeqCst) == 1 => None,
-        _ => Some(asked.answer(&brokers(1))),
+    let request_count = AtomicUsize::new(0);
+    let fake = Fake::new(move |received| match received.key {
+        ApiKey::ApiVersions => Some(versions(received, false)),
+        _ if request_count.fetch_add(1, Ordering::SeqCst) == 1 => None,
+        _ => Some(received.response(&brokers(1))),
     });
     let (client, fake) = client(fake, &[1]);
     client.fetch_metadata().await.unwrap();
@@ -171,11 +173,11 @@ async fn a_connection_closed_while_idle_is_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unknown_broker_is_said_to_be_one() {
-    let fake = Fake::new(|asked| {
-        Some(match asked.key {
-            ApiKey::ApiVersions => versions(asked, false),
-            _ => asked.answer(&brokers(1)),
+async fn unknown_broker_id_is_an_error() {
+    let fake = Fake::new(|received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => versions(received, false),
+            _ => received.response(&brokers(1)),
         })
     });
     let (client, _) = client(fake, &[1]);
@@ -184,18 +186,18 @@ async fn an_unknown_broker_is_said_to_be_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_quorum_knows_the_controller_better_than_the_metadata() {
+async fn quorum_leader_takes_precedence_over_metadata_controller() {
     for (code, expected) in [(0, Some(101)), (35, Some(2))] {
-        let fake = Fake::new(move |asked| {
-            Some(match asked.key {
-                ApiKey::ApiVersions => versions(asked, true),
-                ApiKey::Metadata => asked.answer(&brokers(2)),
+        let fake = Fake::new(move |received| {
+            Some(match received.key {
+                ApiKey::ApiVersions => versions(received, true),
+                ApiKey::Metadata => received.response(&brokers(2)),
                 _ => {
                     let partition = PartitionData::default()
                         .with_leader_id(BrokerId(101))
                         .with_error_code(code);
                     let topic = TopicData::default().with_partitions(vec![partition]);
-                    asked.answer(&DescribeQuorumResponse::default().with_topics(vec![topic]))
+                    received.response(&DescribeQuorumResponse::default().with_topics(vec![topic]))
                 }
             })
         });

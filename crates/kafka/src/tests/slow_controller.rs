@@ -14,9 +14,9 @@ use kafka_protocol::messages::{
     ApiKey, BrokerId, CreateTopicsResponse, DescribeConfigsResponse, MetadataResponse, TopicName,
 };
 
-use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
+use sdtd_plan_model::{TopicChange, TopicSpec};
 
-use super::fake::{Asked, Fake, SOON, offers};
+use super::fake::{Fake, ReceivedRequest, SHORT_TIMEOUT, offers};
 use crate::admin::KafkaClient;
 use crate::topics::apply_planned_change;
 use crate::wire::BrokerEndpoint;
@@ -44,44 +44,44 @@ fn metadata(has_topic: bool) -> MetadataResponse {
     MetadataResponse::default()
         .with_brokers(vec![broker])
         .with_controller_id(BrokerId(1))
-        .with_topics(Vec::from_iter(has_topic.then_some(topic)))
+        .with_topics(has_topic.then_some(topic).into_iter().collect())
 }
 
 /// Returns a client of a broker that lists the topic only after it was asked to create it.
-fn client_of_broker(answer_creation: fn(&Asked) -> Vec<u8>) -> KafkaClient {
+fn client_of_broker(respond_to_creation: fn(&ReceivedRequest) -> Vec<u8>) -> KafkaClient {
     let has_topic = AtomicBool::new(false);
-    let broker = Fake::new(move |asked| {
-        Some(match asked.key {
-            ApiKey::ApiVersions => asked.answer(&offers(&[
+    let broker = Fake::new(move |received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => received.response(&offers(&[
                 (ApiKey::ApiVersions, 3),
                 (ApiKey::Metadata, 9),
                 (ApiKey::CreateTopics, 5),
                 (ApiKey::DescribeConfigs, 4),
             ])),
-            ApiKey::Metadata => asked.answer(&metadata(has_topic.load(Ordering::SeqCst))),
+            ApiKey::Metadata => received.response(&metadata(has_topic.load(Ordering::SeqCst))),
             ApiKey::CreateTopics => {
                 has_topic.store(true, Ordering::SeqCst);
-                answer_creation(asked)
+                respond_to_creation(received)
             }
             _ => {
                 let settings = DescribeConfigsResult::default()
                     .with_resource_type(2)
                     .with_resource_name("t".into());
-                asked.answer(&DescribeConfigsResponse::default().with_results(vec![settings]))
+                received.response(&DescribeConfigsResponse::default().with_results(vec![settings]))
             }
         })
     });
     let bootstrap = vec![BrokerEndpoint::new("b1", 9092)];
-    KafkaClient::new(Arc::new(broker), bootstrap).with_timeout(SOON)
+    KafkaClient::new(Arc::new(broker), bootstrap).with_timeout(SHORT_TIMEOUT)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_the_brokers_do_not_list_yet_is_waited_for() {
-    let client = client_of_broker(|asked| {
+    let client = client_of_broker(|received| {
         let refusal = CreatableTopicResult::default()
             .with_name(TopicName("t".into()))
             .with_error_code(ResponseError::TopicAlreadyExists.code());
-        asked.answer(&CreateTopicsResponse::default().with_topics(vec![refusal]))
+        received.response(&CreateTopicsResponse::default().with_topics(vec![refusal]))
     });
 
     let change = TopicChange::Ensure(topic_spec());
@@ -89,7 +89,7 @@ async fn a_topic_that_the_brokers_do_not_list_yet_is_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_creation_without_an_answer_is_waited_for() {
+async fn creation_without_a_response_is_waited_for() {
     let client = client_of_broker(|_| Vec::new());
 
     let change = TopicChange::Create(topic_spec());

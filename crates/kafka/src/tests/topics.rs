@@ -1,8 +1,8 @@
-//! Wanted topics against those that are there.
+//! The comparison of desired topics with existing topics.
 
 use std::collections::BTreeMap;
 
-use sdtd_plan_model::service_change::TopicSpec;
+use sdtd_plan_model::TopicSpec;
 
 use super::{cluster, partition};
 use crate::admin::{ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource};
@@ -20,8 +20,8 @@ fn spec(partitions: i32, replication: i16, config: &[(&str, &str)]) -> TopicSpec
     }
 }
 
-/// `velib` with two partitions of two copies.
-fn there() -> ClusterMetadata {
+/// Returns a cluster in which `velib` has two partitions with two replicas each.
+fn existing_topics() -> ClusterMetadata {
     let p = [
         partition(0, 1, &[1, 2], &[1, 2]),
         partition(1, 2, &[2, 1], &[2, 1]),
@@ -37,8 +37,6 @@ fn configs(entries: &[(&str, &str, ConfigSource)]) -> ConfigsByResource {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
         source: *source,
-        read_only: false,
-        sensitive: false,
     };
     BTreeMap::from([(
         ConfigResource::Topic("velib".to_owned()),
@@ -47,7 +45,7 @@ fn configs(entries: &[(&str, &str, ConfigSource)]) -> ConfigsByResource {
 }
 
 fn lines(spec: TopicSpec, configs: &ConfigsByResource) -> Vec<String> {
-    let findings = compare_topics(&[spec], &there(), configs);
+    let findings = compare_topics(&[spec], &existing_topics(), configs);
     let line = |finding: &TopicFinding| match finding {
         TopicFinding::Change(change) => format!("* {change}"),
         other => other.to_string(),
@@ -56,7 +54,7 @@ fn lines(spec: TopicSpec, configs: &ConfigsByResource) -> Vec<String> {
 }
 
 #[test]
-fn a_missing_topic_is_made() {
+fn missing_topic_is_created() {
     let mut wanted = spec(10, 3, &[("retention.ms", "604800000")]);
     wanted.name = "velib-stations".to_owned();
     assert_eq!(
@@ -66,7 +64,7 @@ fn a_missing_topic_is_made() {
 }
 
 #[test]
-fn what_is_right_is_left_alone() {
+fn matching_topic_needs_no_change() {
     let have = configs(&[
         ("retention.ms", "1000", ConfigSource::Topic),
         ("cleanup.policy", "delete", ConfigSource::Default),
@@ -82,7 +80,7 @@ fn what_is_right_is_left_alone() {
 }
 
 #[test]
-fn partitions_grow_and_nothing_else_is_touched() {
+fn partition_count_can_grow_but_not_shrink() {
     let none = ConfigsByResource::new();
     assert_eq!(
         lines(spec(5, 2, &[]), &none),
@@ -98,7 +96,7 @@ fn partitions_grow_and_nothing_else_is_touched() {
 }
 
 #[test]
-fn unequal_numbers_of_copies_are_told() {
+fn uneven_replication_factor_is_corrected() {
     let p = [
         partition(0, 1, &[1, 2], &[1, 2]),
         partition(1, 2, &[2, 1, 3], &[2, 1, 3]),
@@ -147,7 +145,7 @@ fn settings_are_compared_with_value_and_source() {
 }
 
 #[test]
-fn what_the_inventory_does_not_name_is_told_and_kept() {
+fn config_not_in_inventory_is_reported_and_kept() {
     let have = configs(&[("retention.ms", "1000", ConfigSource::Topic)]);
     assert_eq!(
         lines(spec(2, 2, &[]), &have),
@@ -158,7 +156,7 @@ fn what_the_inventory_does_not_name_is_told_and_kept() {
 }
 
 #[test]
-fn a_min_isr_for_few_copies_goes_where_there_are_more_unless_the_inventory_names_it() {
+fn min_isr_of_1_is_removed_when_replication_grows_unless_in_inventory() {
     let key = "min.insync.replicas";
     let one = configs(&[(key, "1", ConfigSource::Topic)]);
     assert_eq!(
@@ -168,7 +166,8 @@ fn a_min_isr_for_few_copies_goes_where_there_are_more_unless_the_inventory_names
             "* topic velib: min.insync.replicas 1 -> removed",
         ]
     );
-    // As many copies as before, fewer, another value, a default that shows through, or the user's own wish.
+    // No removal with as many replicas as before, fewer replicas, another value, an inherited
+    // value, or a value in the inventory.
     for (copies, value, source, named) in [
         (2, "1", ConfigSource::Topic, false),
         (1, "1", ConfigSource::Topic, false),
@@ -178,14 +177,14 @@ fn a_min_isr_for_few_copies_goes_where_there_are_more_unless_the_inventory_names
     ] {
         let own = [(key, "1")];
         let wanted = spec(2, copies, if named { &own } else { &[] });
-        let told = lines(wanted, &configs(&[(key, value, source)]));
-        let removed = told.iter().any(|line| line.ends_with("removed"));
-        assert!(!removed, "{copies} {value}: {told:?}");
+        let findings = lines(wanted, &configs(&[(key, value, source)]));
+        let removed = findings.iter().any(|line| line.ends_with("removed"));
+        assert!(!removed, "{copies} {value}: {findings:?}");
     }
 }
 
 #[test]
-fn spellings_that_mean_the_same() {
+fn equivalent_spellings_compare_equal() {
     let equal = [
         ("604800000", "604800000"),
         ("0604800000", "604800000"),

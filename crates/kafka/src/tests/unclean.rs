@@ -1,4 +1,4 @@
-//! Partitions that nobody leads, and what is said of an election that may lose messages.
+//! Which leaderless partitions qualify for an unclean election.
 
 use sdtd_driver::LeaderlessPartition;
 
@@ -6,7 +6,10 @@ use super::{cluster, partition};
 use crate::admin::PartitionMetadata;
 use crate::replicas::unclean_election::find_leaderless;
 
-fn look(p: PartitionMetadata, index: Option<i32>) -> Result<Vec<LeaderlessPartition>, String> {
+fn find_candidates(
+    p: PartitionMetadata,
+    index: Option<i32>,
+) -> Result<Vec<LeaderlessPartition>, String> {
     let mut live = cluster(3, &[("velib", &[partition(0, 1, &[1, 2], &[1]), p])]);
     // Broker 3 is dead.
     live.brokers.retain(|broker| broker.id != 3);
@@ -21,20 +24,26 @@ fn without_leader(replicas: &[i32], isr: &[i32]) -> PartitionMetadata {
 }
 
 #[test]
-fn what_nobody_leads_goes_on_from_the_first_replica_that_lives() {
-    let found = look(without_leader(&[3, 2, 1], &[3]), None).unwrap();
+fn first_live_replica_is_the_unclean_candidate() {
+    let found = find_candidates(without_leader(&[3, 2, 1], &[3]), None).unwrap();
     assert_eq!(found.len(), 1, "the other one is led");
-    let one = &found[0];
-    assert_eq!((one.index, one.next, &one.last[..]), (1, 2, &[3][..]));
-    // Some name the dead one as the leader until they know better.
-    let found = look(partition(1, 3, &[3, 1], &[3]), Some(1)).unwrap();
+    let leaderless = &found[0];
+    assert_eq!(
+        (leaderless.index, leaderless.next, &leaderless.last[..]),
+        (1, 2, &[3][..])
+    );
+    // Stale metadata may still name the dead broker as the leader.
+    let found = find_candidates(partition(1, 3, &[3, 1], &[3]), Some(1)).unwrap();
     assert_eq!(found[0].next, 1);
-    // Without one in sync (KIP-966).
-    assert_eq!(look(without_leader(&[3, 1], &[]), None).unwrap()[0].next, 1);
+    // The ISR may be empty (KIP-966).
+    assert_eq!(
+        find_candidates(without_leader(&[3, 1], &[]), None).unwrap()[0].next,
+        1
+    );
 }
 
 #[test]
-fn what_is_led_or_will_be_or_can_never_be_is_refused() {
+fn unneeded_or_impossible_election_is_refused() {
     for (p, index, why) in [
         (without_leader(&[3, 2], &[3]), Some(0), "velib-0 by 1"),
         (partition(1, 2, &[3, 2], &[2]), None, "velib-1 by 2"),
@@ -54,7 +63,7 @@ fn what_is_led_or_will_be_or_can_never_be_is_refused() {
             "no partition velib-7",
         ),
     ] {
-        let refused = look(p, index).expect_err(why);
+        let refused = find_candidates(p, index).expect_err(why);
         assert!(refused.contains(why), "{refused}");
     }
 }

@@ -1,9 +1,9 @@
-//! Makes the changes of topics.
+//! Applies the planned changes of topics.
 
 use kafka_protocol::ResponseError;
 use tracing::debug;
 
-use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
+use sdtd_plan_model::{TopicChange, TopicSpec};
 
 use super::comparison::{TopicFinding, compare_topics};
 use crate::admin::{
@@ -27,21 +27,21 @@ async fn existing_settings(
     wanted: &[TopicSpec],
     metadata: &ClusterMetadata,
 ) -> Result<ConfigsByResource> {
-    let there: Vec<ConfigResource> = wanted
+    let existing: Vec<ConfigResource> = wanted
         .iter()
         .filter(|spec| metadata.topic(&spec.name).is_some())
         .map(|spec| ConfigResource::Topic(spec.name.clone()))
         .collect();
-    if there.is_empty() {
+    if existing.is_empty() {
         return Ok(ConfigsByResource::default());
     }
-    client.describe_configs(&there, &[]).await
+    client.describe_configs(&existing, &[]).await
 }
 
 /// Applies a planned change of a topic.
 ///
-/// If a topic to create exists already, that one is corrected instead. It may have been hidden when
-/// the plan was made, because its brokers did not run.
+/// If a topic to create exists already, it is corrected instead. The plan may have missed the topic
+/// because the brokers were not running.
 pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
     match (apply_topic_change(client, change).await, change) {
         (Err(error), TopicChange::Create(spec))
@@ -81,7 +81,7 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
 /// replication factor.
 async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
     match apply_differences(client, spec).await {
-        // Brokers that have just started list their topics only once the controller has told them.
+        // A newly started broker lists its topics only after it has the controller's metadata.
         Err(error) if error.is_refused_only_with(&[ResponseError::TopicAlreadyExists]) => {
             if let Err(error) = wait_for_topic(client, &spec.name, spec.partitions).await {
                 debug!(%error, "the topic may have another number of partitions");

@@ -1,17 +1,17 @@
-//! Compares topics as the inventory wants them with those that are there. Pure.
+//! Compares the inventory's topics with the existing topics. Pure.
 
 use std::fmt;
 
-use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
+use sdtd_plan_model::{TopicChange, TopicSpec};
 
 use super::value::is_same_value;
 use crate::admin::{
-    ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource, FEW, MIN_ISR,
-    TopicMetadata,
+    ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource,
+    LOW_REPLICATION_FACTOR, MIN_ISR, TopicMetadata,
 };
 
-/// The end of the names of throttle settings, which are left to the tools that move replicas.
-const THROTTLES: &str = ".replication.throttled.replicas";
+/// The suffix of the throttle settings' keys, which are left to the tools that move replicas.
+const THROTTLE_KEY_SUFFIX: &str = ".replication.throttled.replicas";
 
 /// A difference between a topic and the inventory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,23 +27,13 @@ pub enum TopicFinding {
         /// The setting's value.
         value: String,
     },
-    /// A difference that can't be corrected.
+    /// The inventory wants fewer partitions, which Kafka does not support.
     Refused {
         /// The topic.
         topic: String,
-        /// Why not.
-        why: TopicChangeRefusal,
-    },
-}
-
-/// Why a topic can't be changed as the inventory wants it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TopicChangeRefusal {
-    /// The number of partitions can't be reduced.
-    FewerPartitions {
-        /// How many there are.
+        /// The current number of partitions.
         from: i32,
-        /// How many are wanted.
+        /// The desired number of partitions.
         to: i32,
     },
 }
@@ -56,25 +46,16 @@ impl fmt::Display for TopicFinding {
                 f,
                 "topic {topic}: {key}={value} is set on the topic but not in the inventory; not changed"
             ),
-            Self::Refused { topic, why } => write!(f, "topic {topic}: {why}"),
+            Self::Refused { topic, from, to } => write!(
+                f,
+                "topic {topic}: partitions {from} -> {to} is refused: \
+                 the number of partitions can only grow"
+            ),
         }
     }
 }
 
-impl fmt::Display for TopicChangeRefusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::FewerPartitions { from, to } => {
-                write!(
-                    f,
-                    "partitions {from} -> {to} is refused: the number of partitions can only grow"
-                )
-            }
-        }
-    }
-}
-
-/// Returns how the wanted topics differ from the existing ones. Other topics are not looked at.
+/// Returns how the wanted topics differ from the existing ones. Other topics are ignored.
 ///
 /// A setting only counts as correct if it is set on the topic itself: an equal default may change
 /// with the brokers.
@@ -118,11 +99,11 @@ pub fn compare_topics(
     findings
 }
 
-/// Returns the change that creates a topic. One with at most two replicas gets
-/// `min.insync.replicas=1` unless it names a value: the brokers' default of 2 would stop its writes
-/// whenever a broker is off. Scaling has the same rule.
+/// Returns the change that creates a topic. A topic with at most two replicas gets
+/// `min.insync.replicas=1` unless the inventory sets a value: the brokers' default of 2 would stop
+/// its writes whenever a broker is down. Scaling has the same rule.
 pub(super) fn creation_of(mut spec: TopicSpec) -> TopicChange {
-    if usize::try_from(spec.replication).is_ok_and(|replicas| replicas <= FEW) {
+    if usize::try_from(spec.replication).is_ok_and(|replicas| replicas <= LOW_REPLICATION_FACTOR) {
         let min_isr = spec.config.entry(MIN_ISR.to_owned());
         min_isr.or_insert_with(|| "1".to_owned());
     }
@@ -131,7 +112,9 @@ pub(super) fn creation_of(mut spec: TopicSpec) -> TopicChange {
 
 /// Whether a setting is the one that [`creation_of`] adds, and this many replicas do not need it.
 pub(super) fn is_outgrown(key: &str, value: &str, replication: i16) -> bool {
-    key == MIN_ISR && value == "1" && usize::try_from(replication).is_ok_and(|count| count > FEW)
+    key == MIN_ISR
+        && value == "1"
+        && usize::try_from(replication).is_ok_and(|count| count > LOW_REPLICATION_FACTOR)
 }
 
 fn compare_partitions(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicFinding> {
@@ -147,19 +130,16 @@ fn compare_partitions(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicFi
         std::cmp::Ordering::Equal => None,
         std::cmp::Ordering::Greater => Some(TopicFinding::Refused {
             topic: name,
-            why: TopicChangeRefusal::FewerPartitions { from, to },
+            from,
+            to,
         }),
     }
 }
 
 fn compare_replication(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicChange> {
     let to = u16::try_from(spec.replication).unwrap_or(0);
-    let (least, most) = topic.replication_range()?;
-    let from = if least == usize::from(to) {
-        most
-    } else {
-        least
-    };
+    let (min, max) = topic.replication_range()?;
+    let from = if min == usize::from(to) { max } else { min };
     (from != usize::from(to)).then(|| TopicChange::SetReplication {
         topic: spec.name.clone(),
         from,
@@ -177,7 +157,7 @@ fn obsolete_min_isr(
     let TopicChange::SetReplication { from, to, .. } = replication else {
         return None;
     };
-    let grows = *from <= FEW && usize::from(*to) > FEW;
+    let grows = *from <= LOW_REPLICATION_FACTOR && usize::from(*to) > LOW_REPLICATION_FACTOR;
     let mut unnamed = have.iter().filter(|e| is_unnamed_setting(spec, e));
     let min_isr = unnamed.find(|e| e.name == MIN_ISR && e.value.as_deref() == Some("1"))?;
     grows.then(|| TopicChange::RemoveConfig {
@@ -215,5 +195,5 @@ fn compare_setting(
 fn is_unnamed_setting(spec: &TopicSpec, entry: &ConfigEntry) -> bool {
     entry.source == ConfigSource::Topic
         && !spec.config.contains_key(&entry.name)
-        && !entry.name.ends_with(THROTTLES)
+        && !entry.name.ends_with(THROTTLE_KEY_SUFFIX)
 }

@@ -8,8 +8,7 @@ use crate::admin::{
 };
 use crate::wire::Result;
 
-/// The start of the names of probe topics. Eight hex digits for the time and eight random ones
-/// follow.
+/// The prefix of probe topics' names. Eight hex digits for the time and eight random ones follow.
 pub const PROBE_PREFIX: &str = "__sdtd_probe_";
 
 /// Fetches all existing topics, with the settings set on them and their partitions.
@@ -52,7 +51,7 @@ pub(crate) fn build_topic_info(topic: &TopicMetadata, configs: &ConfigsByResourc
         name: topic.name.clone(),
         // A probe's topic counts as internal: the probe or a later run deletes it.
         internal: topic.internal || topic.name.starts_with(PROBE_PREFIX),
-        replication: topic.replication_range().map_or(0, |(_, most)| most),
+        replication: topic.replication_range().map_or(0, |(_, max)| max),
         config: own_settings.collect(),
         min_in_sync: find_number(entries, MIN_ISR),
         max_batch_bytes: find_number(entries, "max.message.bytes"),

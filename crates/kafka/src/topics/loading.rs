@@ -1,4 +1,4 @@
-//! The settings that decide whether a topic takes old messages back, and how long it keeps them.
+//! The topic configs for restoring old messages into a topic, and a topic's effective retention.
 //!
 //! See <https://kafka.apache.org/documentation/#topicconfigs>.
 
@@ -8,8 +8,8 @@ use std::time::Duration;
 use crate::admin::{ConfigResource, KafkaClient};
 use crate::wire::{BrokerError, Result};
 
-/// The size of a batch that no request can exceed (`socket.request.max.bytes`).
-const LARGEST_BATCH: i64 = 100 << 20;
+/// The largest possible batch: no request can exceed `socket.request.max.bytes`.
+const MAX_BATCH_BYTES: i64 = 100 << 20;
 /// The brokers' keys for the retention, in the order of their precedence, with the unit of each.
 const RETENTION_KEYS: [(&str, i64); 3] = [
     ("log.retention.ms", 1),
@@ -21,26 +21,28 @@ const POLICY_KEY: &str = "log.cleanup.policy";
 /// Returns the settings with which a topic accepts every message, and neither changes nor deletes
 /// it.
 ///
-/// What a topic holds need not fit its present settings. They may have changed since, and a message
-/// may only have fitted in its producer's compression.
+/// A topic's messages need not satisfy its current settings. The settings may have changed since,
+/// and a message may have fitted only with its producer's compression.
 pub(super) fn loading_settings(is_version_2: bool) -> BTreeMap<String, String> {
     let mut settings = vec![
         ("cleanup.policy", "delete".to_owned()),
         ("compression.type", "producer".to_owned()),
-        ("max.message.bytes", LARGEST_BATCH.to_string()),
+        ("max.message.bytes", MAX_BATCH_BYTES.to_string()),
         ("message.timestamp.type", "CreateTime".to_owned()),
         ("retention.bytes", "-1".to_owned()),
         ("retention.ms", "-1".to_owned()),
-        ("segment.bytes", LARGEST_BATCH.to_string()),
+        ("segment.bytes", MAX_BATCH_BYTES.to_string()),
     ];
 
-    // KIP-937 split the limit for timestamps, and Kafka 4 refuses those of more than an hour ahead.
-    let limits: &[&str] = match is_version_2 {
-        true => &["message.timestamp.difference.max.ms"],
-        false => &[
+    // KIP-937 split the limit for timestamps, and Kafka 4 rejects timestamps more than an hour
+    // ahead.
+    let limits: &[&str] = if is_version_2 {
+        &["message.timestamp.difference.max.ms"]
+    } else {
+        &[
             "message.timestamp.before.max.ms",
             "message.timestamp.after.max.ms",
-        ],
+        ]
     };
     settings.extend(limits.iter().map(|key| (*key, i64::MAX.to_string())));
     settings

@@ -1,7 +1,7 @@
 //! Topics: listed, compared with the inventory, created, corrected and deleted.
 //!
-//! [`comparison`] is pure. What it finds becomes changes of a plan, and
-//! [`apply_planned_change`] makes one.
+//! [`comparison`] is pure. Its findings become changes of a plan, and [`apply_planned_change`]
+//! applies each change.
 
 mod apply;
 mod comparison;
@@ -20,8 +20,7 @@ use sdtd_driver::{DriverRequest, TopicInfo, Topics};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::{DesiredTopic, FEW_REPLICAS_KEY, TopicKeys};
-use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{ResourceChange, ServiceChange, TopicChange, TopicSpec};
 
 use crate::driver::KafkaDriver;
 use crate::members::client_of_service;
@@ -95,13 +94,13 @@ impl Topics for KafkaDriver {
         topics: &BTreeMap<String, DesiredTopic>,
         deployed: &BTreeSet<String>,
     ) -> Vec<ResourceChange> {
-        let changes =
-            topic_specs(topics)
-                .into_iter()
-                .map(|spec| match deployed.contains(&spec.name) {
-                    true => TopicChange::Ensure(spec),
-                    false => comparison::creation_of(spec),
-                });
+        let changes = topic_specs(topics).into_iter().map(|spec| {
+            if deployed.contains(&spec.name) {
+                TopicChange::Ensure(spec)
+            } else {
+                comparison::creation_of(spec)
+            }
+        });
         topic_changes(request, changes)
     }
 
@@ -126,8 +125,8 @@ impl Topics for KafkaDriver {
         let client = client_of_service(request);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         match client.delete_topics(&names).await {
-            // With ZooKeeper, the controller answers only when every broker has deleted its replicas,
-            // also one that is off. For clients the topic is gone before that.
+            // With ZooKeeper, the controller responds only when every broker has deleted its
+            // replicas, even a broker that is down. For clients the topic is gone before that.
             Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => {
                 debug!(%error, "the deletion goes on in the background");
             }

@@ -1,4 +1,4 @@
-//! When two spellings of a setting's value mean the same.
+//! Compares config values regardless of their formatting.
 
 /// Whether two values of a setting mean the same to the broker, such as `TRUE` and `true`, or `1.0`
 /// and `1`. Blanks, the case of booleans, leading zeros and zeros after the point do not matter.
@@ -19,13 +19,14 @@ fn are_same_numbers(a: &str, b: &str) -> bool {
         return a == b;
     }
     match (parse_decimal(a), parse_decimal(b)) {
-        // Bits, not distance: both sides come from decimal text.
+        // Exact comparison is right here: both values were parsed from decimal text.
         (Some(a), Some(b)) => a.to_bits() == b.to_bits(),
         _ => false,
     }
 }
 
-/// Unlike `f64`'s own parser, this takes no words such as `inf` or `NaN`.
+/// Parses a decimal number. Unlike `f64`'s own parser, this accepts no words such as `inf` or
+/// `NaN`.
 fn parse_decimal(text: &str) -> Option<f64> {
     let is_decimal = text
         .bytes()

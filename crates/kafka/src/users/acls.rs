@@ -1,6 +1,6 @@
-//! Permissions as the brokers' access control lists (KIP-140, KIP-290).
+//! Maps the permissions of logins to Kafka ACLs (KIP-140, KIP-290).
 //!
-//! Entries that deny something are neither read nor changed.
+//! DENY entries are neither read nor changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use sdtd_model::security::LoginPermissions;
-use sdtd_plan_model::service_change::MonitorAccess;
+use sdtd_plan_model::MonitorAccess;
 
 use crate::admin::KafkaClient;
 use crate::wire::{BrokerRefusal, Result, check_error_code, check_refusals, to_str_bytes};
@@ -123,7 +123,7 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
         (groups, GROUP, READ),
         (transactions, TRANSACTIONAL_ID, WRITE),
         (manage, TOPIC, CREATE),
-        // It also allows to delete old messages, and the next one to add partitions.
+        // `DELETE` also allows deleting old messages, and `ALTER` allows adding partitions.
         (manage, TOPIC, DELETE),
         (manage, TOPIC, ALTER),
         (manage, TOPIC, ALTER_CONFIGS),
@@ -164,7 +164,7 @@ pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     entries.collect()
 }
 
-/// Fetches the entries that allow something, by the name of their login.
+/// Fetches all ALLOW entries, by login name.
 pub(super) async fn fetch_entries(
     client: &KafkaClient,
 ) -> Result<BTreeMap<String, BTreeSet<AclEntry>>> {
@@ -176,15 +176,15 @@ pub(super) async fn fetch_entries(
         .with_host_filter(None)
         .with_operation(ANY)
         .with_permission_type(ALLOW);
-    let answer = client.send_to_any(&request).await?;
+    let response = client.send_to_any(&request).await?;
     check_error_code(
         "permissions",
-        answer.error_code,
-        answer.error_message.as_deref(),
+        response.error_code,
+        response.error_message.as_deref(),
     )?;
 
     let mut entries: BTreeMap<String, BTreeSet<AclEntry>> = BTreeMap::new();
-    for resource in &answer.resources {
+    for resource in &response.resources {
         for acl in &resource.acls {
             let Some(login) = acl.principal.strip_prefix("User:") else {
                 continue;
@@ -216,7 +216,7 @@ pub(super) async fn set_entries(
         .unwrap_or_default();
     let principal = to_str_bytes(&format!("User:{login}"));
 
-    // Adding comes first, so that nothing that stays allowed is ever refused.
+    // Add before removing, so that an operation that stays allowed is never denied in between.
     for entry in wanted.difference(&present) {
         let creation = AclCreation::default()
             .with_resource_type(entry.resource_type)
@@ -226,10 +226,10 @@ pub(super) async fn set_entries(
             .with_host(to_str_bytes(&entry.host))
             .with_operation(entry.operation)
             .with_permission_type(ALLOW);
-        let answer = client
+        let response = client
             .send_to_any(&CreateAclsRequest::default().with_creations(vec![creation]))
             .await?;
-        check_refusals(answer.results.iter().map(|result| {
+        check_refusals(response.results.iter().map(|result| {
             BrokerRefusal::from_code(
                 entry.to_string(),
                 result.error_code,
@@ -247,10 +247,10 @@ pub(super) async fn set_entries(
             .with_host_filter(Some(to_str_bytes(&entry.host)))
             .with_operation(entry.operation)
             .with_permission_type(ALLOW);
-        let answer = client
+        let response = client
             .send_to_any(&DeleteAclsRequest::default().with_filters(vec![filter]))
             .await?;
-        check_refusals(answer.filter_results.iter().map(|result| {
+        check_refusals(response.filter_results.iter().map(|result| {
             BrokerRefusal::from_code(
                 entry.to_string(),
                 result.error_code,
@@ -266,13 +266,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn managing_and_inspecting_are_named_in_words() {
+    fn manage_and_inspect_acls_are_described_in_words() {
         let permissions = LoginPermissions {
             manage: BTreeSet::from(["shop-*".to_owned()]),
             inspect: true,
             ..LoginPermissions::default()
         };
-        let words = Vec::from_iter(wanted_entries(&permissions).iter().map(ToString::to_string));
+        let entries = wanted_entries(&permissions);
+        let words: Vec<String> = entries.iter().map(ToString::to_string).collect();
         assert_eq!(
             words.join(", "),
             "creating shop-*, deleting shop-*, altering shop-*, describing *, \

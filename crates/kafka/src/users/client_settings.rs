@@ -1,4 +1,4 @@
-//! The settings with which common clients log in, as files that work as they are.
+//! Ready-to-use configuration files with which common clients authenticate.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Logins of programs: a SCRAM password (KIP-554) and access control entries for each.
+//! Client logins: a SCRAM credential (KIP-554) and ACLs for each.
 //!
-//! Brokers do not reveal a password, so it is compared by logging in. They learn of a change one by
-//! one, so each is asked until it has it.
+//! Brokers do not reveal a password, so it is compared by authenticating with it. A change reaches
+//! each broker separately, so every broker is polled until it has the change.
 
 mod acls;
 mod client_settings;
@@ -25,19 +25,18 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{LoginName, ServiceName};
 use sdtd_model::security::LoginPermissions;
-use sdtd_plan_model::InstanceView;
-use sdtd_plan_model::service_change::MonitorAccess;
+use sdtd_plan_model::{InstanceView, MonitorAccess};
 
 use crate::admin::KafkaClient;
 use crate::driver::KafkaDriver;
-use crate::members::{REGISTERED, brokers_of, client_of_brokers, client_of_service};
+use crate::members::{REGISTRATION_TIMEOUT, brokers_of, client_of_brokers, client_of_service};
 use crate::wire::{
     BrokerError, BrokerRefusal, Result, check_error_code, check_refusals, to_str_bytes,
 };
 
 use scram::{ITERATIONS, LoginDialer, salt_password};
 
-/// The name of the brokers' port for logins.
+/// The name of the brokers' port with SASL authentication.
 const SECURE: &str = "secure";
 /// The protocol's number of SCRAM-SHA-512.
 const SHA_512: i8 = 2;
@@ -52,7 +51,7 @@ impl Users for KafkaDriver {
         Ok(compare_at_brokers(request, &reachable_brokers(request), wanted).await?)
     }
 
-    /// The permissions go first: without them, the login's open connections can do nothing.
+    /// Removes the ACLs first: without them, the login's open connections can do nothing.
     async fn delete_login(&self, request: DriverRequest<'_>, login: &str) -> Result<(), Problem> {
         let client = client_of_service(request);
         acls::set_entries(&client, login, &BTreeSet::new()).await?;
@@ -174,7 +173,7 @@ async fn wait_for_each_broker(
     for broker in reachable_brokers(request) {
         let describe_timeout = || format!("{} does not have the change", broker.id);
         client
-            .poll_until_found(REGISTERED, describe_timeout, || async {
+            .poll_until_found(REGISTRATION_TIMEOUT, describe_timeout, || async {
                 let found = compare_at_brokers(request, &[broker], wanted).await?;
                 Ok(is_done(&found).then_some(()))
             })
@@ -189,14 +188,14 @@ fn reachable_brokers(request: DriverRequest<'_>) -> Vec<&InstanceView> {
         .collect()
 }
 
-/// Compares the wanted logins with those at the first of these brokers that answers.
+/// Compares the wanted logins with those at the first of these brokers that responds.
 async fn compare_at_brokers(
     request: DriverRequest<'_>,
     brokers: &[&InstanceView],
     wanted: &BTreeMap<LoginName, LoginPermissions>,
 ) -> Result<LoginComparison> {
     let client = client_of_brokers(request, brokers.iter().copied());
-    // What is wanted is taken out of these two, so that the unlisted logins remain.
+    // The wanted logins are removed from both collections, so that the unlisted logins remain.
     let mut unlisted = fetch_logins(&client).await?;
     let mut entries = acls::fetch_entries(&client).await?;
 
@@ -246,13 +245,13 @@ fn login_dialer(request: DriverRequest<'_>, login: &LoginName) -> Result<LoginDi
     })
 }
 
-/// Logs in at the first broker that answers, and returns whether it accepts the password; fails if
-/// none answers.
+/// Authenticates at the first broker that responds, and returns whether it accepts the password;
+/// fails if no broker responds.
 async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -> Result<bool> {
     let mut failures = Vec::new();
     for broker in brokers {
         let port = broker.port_for_probes(SECURE).unwrap_or_default();
-        match dialer.log_in(&broker.address, port).await {
+        match dialer.authenticate(&broker.address, port).await {
             Ok(_) => return Ok(true),
             Err(error)
                 if error.is_refused_only_with(&[ResponseError::SaslAuthenticationFailed]) =>
@@ -266,12 +265,16 @@ async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -
 }
 
 async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
-    let answer = client
+    let response = client
         .send_to_any(&DescribeUserScramCredentialsRequest::default().with_users(None))
         .await?;
-    check_error_code("logins", answer.error_code, answer.error_message.as_deref())?;
+    check_error_code(
+        "logins",
+        response.error_code,
+        response.error_message.as_deref(),
+    )?;
 
-    let usable = answer.results.iter().filter(|user| {
+    let usable = response.results.iter().filter(|user| {
         user.credential_infos
             .iter()
             .any(|info| info.mechanism == SHA_512)
@@ -284,8 +287,8 @@ async fn send_password_changes(
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<()> {
     client
-        .send_to_controller(request, i16::MAX, |answer| {
-            check_refusals(answer.results.iter().map(|result| {
+        .send_to_controller(request, i16::MAX, |response| {
+            check_refusals(response.results.iter().map(|result| {
                 BrokerRefusal::from_code(
                     result.user.to_string(),
                     result.error_code,

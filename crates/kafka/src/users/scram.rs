@@ -1,4 +1,4 @@
-//! Logins with SCRAM-SHA-512 (RFC 5802, KIP-84).
+//! SASL authentication with SCRAM-SHA-512 (RFC 5802, KIP-84).
 
 use std::io;
 use std::num::NonZeroU32;
@@ -13,15 +13,15 @@ use ring::{digest, hmac, pbkdf2};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::id::LoginName;
 
-use crate::members::REQUEST;
+use crate::admin::DEFAULT_REQUEST_TIMEOUT;
 use crate::wire::{BrokerConnection, BrokerError, Result, check_error_code, to_str_bytes};
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "SCRAM-SHA-512";
-/// The rounds of PBKDF2 for new passwords: the fewest that brokers accept.
+/// The PBKDF2 iterations for new passwords: the minimum that brokers accept.
 pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).expect("it is not zero");
-/// The most rounds that brokers accept.
-const MOST_ITERATIONS: u32 = 16_384;
+/// The maximum number of iterations that brokers accept.
+const MAX_ITERATIONS: u32 = 16_384;
 
 /// Derives SCRAM's salted password with PBKDF2-HMAC-SHA-512; brokers get it instead of the
 /// password.
@@ -37,8 +37,8 @@ pub(super) fn salt_password(password: &str, salt: &[u8], iterations: NonZeroU32)
     salted
 }
 
-/// A dialer that wraps another, and logs in with SCRAM-SHA-512 on each broker connection that it
-/// opens.
+/// A dialer that wraps another, and authenticates with SCRAM-SHA-512 on each broker connection that
+/// it opens.
 pub(super) struct LoginDialer {
     pub inner: Arc<dyn Dialer>,
     pub login: LoginName,
@@ -46,22 +46,23 @@ pub(super) struct LoginDialer {
 }
 
 impl LoginDialer {
-    /// Connects to a broker and logs in.
+    /// Connects to a broker and authenticates.
     ///
     /// # Errors
     /// A refusal with `SASL_AUTHENTICATION_FAILED` for a wrong password, or
     /// [`BrokerError::Malformed`] if the broker does not prove that it knows the password too.
-    pub async fn log_in(&self, host: &str, port: u16) -> Result<BrokerConnection> {
-        let mut connection = BrokerConnection::open(&*self.inner, host, port, REQUEST).await?;
+    pub async fn authenticate(&self, host: &str, port: u16) -> Result<BrokerConnection> {
+        let mut connection =
+            BrokerConnection::open(&*self.inner, host, port, DEFAULT_REQUEST_TIMEOUT).await?;
         let request = SaslHandshakeRequest::default().with_mechanism(to_str_bytes(MECHANISM));
-        let handshake = connection.send(&request, REQUEST).await?;
+        let handshake = connection.send(&request, DEFAULT_REQUEST_TIMEOUT).await?;
         check_error_code(MECHANISM, handshake.error_code, None)?;
 
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         let challenge = self
             .send_step(&mut connection, format!("n,,n={},r={nonce}", self.login))
             .await?;
-        if let Some((proof, expected)) = self.answer_challenge(&nonce, &challenge)
+        if let Some((proof, expected)) = self.respond_to_challenge(&nonce, &challenge)
             && self.send_step(&mut connection, proof).await? == expected
         {
             return Ok(connection);
@@ -79,25 +80,25 @@ impl LoginDialer {
         message: String,
     ) -> Result<String> {
         let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-        let answer = connection.send(&request, REQUEST).await?;
+        let response = connection.send(&request, DEFAULT_REQUEST_TIMEOUT).await?;
         check_error_code(
             format!("login {}", self.login),
-            answer.error_code,
-            answer.error_message.as_deref(),
+            response.error_code,
+            response.error_message.as_deref(),
         )?;
-        Ok(String::from_utf8_lossy(&answer.auth_bytes).into_owned())
+        Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned())
     }
 
     /// Returns the client's proof and the signature that the broker must reply with; `None` for an
     /// invalid challenge.
-    fn answer_challenge(&self, own_nonce: &str, challenge: &str) -> Option<(String, String)> {
+    fn respond_to_challenge(&self, own_nonce: &str, challenge: &str) -> Option<(String, String)> {
         let [nonce, salt, iterations] = ["r=", "s=", "i="]
             .map(|key| challenge.split(',').find_map(|part| part.strip_prefix(key)));
         let nonce = nonce.filter(|nonce| nonce.starts_with(own_nonce))?;
         let iterations = iterations?
             .parse()
             .ok()
-            .filter(|rounds| (ITERATIONS.get()..=MOST_ITERATIONS).contains(rounds))?;
+            .filter(|rounds| (ITERATIONS.get()..=MAX_ITERATIONS).contains(rounds))?;
 
         let salted = salt_password(
             &self.password,
@@ -137,7 +138,10 @@ fn sign_text(key: &[u8], text: &str) -> Vec<u8> {
 #[async_trait]
 impl Dialer for LoginDialer {
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
-        let connection = self.log_in(host, port).await.map_err(io::Error::other)?;
+        let connection = self
+            .authenticate(host, port)
+            .await
+            .map_err(io::Error::other)?;
         Ok(connection.into_stream())
     }
 

@@ -19,14 +19,14 @@ pub struct OutgoingMessage {
     pub topic: String,
     /// The partition's index.
     pub partition: i32,
-    /// The broker that leads it.
+    /// The broker that leads the partition.
     pub leader: i32,
     /// The content of the message.
     pub payload: Vec<u8>,
 }
 
 impl OutgoingMessage {
-    /// Returns the partition that it goes to.
+    /// Returns the partition to which the message is written.
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(&self.topic, self.partition)
     }

@@ -4,7 +4,7 @@
 //! 2. Every broker leads one partition of the topic, which has the usual number of replicas. This
 //!    finds brokers that do not replicate.
 //! 3. A consumer group commits an offset, and the message at that offset is read.
-//! 4. The topic is deleted whatever has failed, even its creation.
+//! 4. The topic is deleted after any failure, even of its creation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,9 +24,9 @@ use crate::wire::{BrokerError, Result};
 
 /// The age at which a probe topic counts as left behind by an interrupted probe.
 pub(crate) const LEFTOVER_AGE: Duration = Duration::from_secs(600);
-const COPIES: usize = 3;
+const MAX_REPLICATION_FACTOR: usize = 3;
 
-/// What a message probe found.
+/// The result of a message probe.
 #[derive(Debug)]
 pub struct ProbeReport {
     /// Whether each broker returned its message, by its ID.
@@ -54,7 +54,7 @@ impl ProbeReport {
 /// Tests each broker and a consumer group. Writing and reading a message may each take `limit`.
 ///
 /// # Errors
-/// If no broker answers, or the topic can't be created. Failures of single brokers are in the
+/// If no broker responds, or the topic can't be created. Failures of single brokers are in the
 /// report.
 pub async fn run_message_probe(
     client: &KafkaClient,
@@ -67,7 +67,7 @@ pub async fn run_message_probe(
     let topic = new_topic_name();
     let tried = write_and_read(client, via, &topic, &metadata, limit).await;
 
-    // Brokers forget a group once they have deleted all its topics; this is only sooner.
+    // Brokers drop a group by themselves once all its topics are deleted; this only does it sooner.
     delete_probe_group(client, &topic).await;
     let mut deleted = ignore_unknown_topic(client.delete_topics(&[&topic]).await);
     if deleted.is_ok() && tried.as_ref().is_ok_and(ProbeReport::is_successful) {
@@ -95,7 +95,7 @@ async fn write_and_read(
     client
         .create_topics(&[probe_topic(topic, &brokers)])
         .await?;
-    // One view is enough: a broker that lags or hangs is then named by its own message.
+    // One broker's metadata is enough: a broker that lags or hangs then fails its own message.
     client.wait_for_leaders(topic, brokers.len()).await?;
 
     let messages: Vec<OutgoingMessage> = (0..)
@@ -127,8 +127,8 @@ async fn write_and_read(
     })
 }
 
-/// Commits offset 0 for a group named after the topic, and returns the offset that the coordinator
-/// then has. On a new cluster this takes a while, since the topic for offsets is created first.
+/// Commits offset 0 for a group named after the topic, and fetches the offset back. On a new
+/// cluster this takes a while, since `__consumer_offsets` is created first.
 async fn commit_and_fetch_offset(
     client: &KafkaClient,
     topic: &str,
@@ -204,8 +204,8 @@ pub(crate) fn old_probe_topics(metadata: &ClusterMetadata, now: u64, age: Durati
         .collect()
 }
 
-/// Reads the time from a probe topic's name. Topics with a time get deleted, so any name that
-/// [`new_topic_name`] could not have made has none.
+/// Parses the creation time from a probe topic's name. Old probe topics get deleted, so this
+/// returns `None` for any name that [`new_topic_name`] could not have generated.
 fn creation_time(topic: &str) -> Option<u64> {
     let digits = topic.strip_prefix(PROBE_PREFIX)?;
     if digits.len() != 16 || !digits.bytes().all(|b| b"0123456789abcdef".contains(&b)) {
@@ -214,10 +214,10 @@ fn creation_time(topic: &str) -> Option<u64> {
     u64::from_str_radix(&digits[..8], 16).ok()
 }
 
-/// Each broker leads one partition, which has up to three replicas.
+/// Returns a probe topic in which each broker leads one partition with up to three replicas.
 fn probe_topic(name: &str, brokers: &[i32]) -> NewTopic {
     let count = brokers.len();
-    let copies = count.min(COPIES);
+    let copies = count.min(MAX_REPLICATION_FACTOR);
     let assignment = (0..count)
         .map(|first| {
             (0..copies)
@@ -226,8 +226,12 @@ fn probe_topic(name: &str, brokers: &[i32]) -> NewTopic {
         })
         .collect();
 
-    // As for the users' topics, whatever the brokers' own default is.
-    let min_isr = if copies == COPIES { "2" } else { "1" };
+    // Use the same min ISR as for users' topics, regardless of the brokers' default.
+    let min_isr = if copies == MAX_REPLICATION_FACTOR {
+        "2"
+    } else {
+        "1"
+    };
     let config = [
         ("min.insync.replicas", min_isr),
         ("compression.type", "uncompressed"),

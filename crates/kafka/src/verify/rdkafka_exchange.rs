@@ -1,8 +1,8 @@
-//! One message written and read back by librdkafka, as most users' own clients do.
+//! Writes and reads back a message with librdkafka, which most users' own clients are built on.
 //!
-//! It dials for itself, so it is of use only where the brokers are reached directly. Like every
-//! consumer with a group it asks for the group's coordinator, on which a new cluster creates its
-//! offsets topic ([`OFFSETS`]); librdkafka has no consumer without a group.
+//! librdkafka opens its own sockets, so it only works if the brokers are directly reachable. It has
+//! no consumer without a group, so it looks up the group's coordinator, which makes a new cluster
+//! create its offsets topic ([`OFFSETS_TOPIC`]).
 
 use std::time::{Duration, Instant};
 
@@ -21,8 +21,8 @@ use crate::wire::{BrokerError, Result};
 
 /// The topic in which brokers store the offsets of consumer groups. It is created for the first
 /// consumer.
-pub const OFFSETS: &str = "__consumer_offsets";
-const POLL: Duration = Duration::from_millis(200);
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Writes and reads test messages through librdkafka.
 pub struct RdkafkaExchange {
@@ -46,7 +46,7 @@ impl RdkafkaExchange {
         }
     }
 
-    /// Returns the producer that all messages share, which is created for the first one.
+    /// Returns the producer that all messages share, and creates it on first use.
     async fn producer(
         &self,
         message: &OutgoingMessage,
@@ -112,11 +112,11 @@ fn consume_message(
 
     let mut last = None;
     while start.elapsed() < limit {
-        match consumer.poll(POLL) {
+        match consumer.poll(POLL_INTERVAL) {
             Some(Ok(m)) if m.offset() == offset => {
                 return Ok(m.payload().unwrap_or_default().to_vec());
             }
-            // librdkafka goes on by itself; only when the time is over does its trouble matter.
+            // librdkafka retries by itself, so an error only matters once the timeout has expired.
             Some(Err(e)) => last = Some(e),
             Some(Ok(_)) | None => {}
         }

@@ -13,7 +13,7 @@ use crate::members::{brokers_of, expected_broker_ids};
 use crate::wire::Result;
 
 /// How long a message may take to be written and read back.
-const MESSAGE: Duration = Duration::from_secs(20);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs the message probe with librdkafka where that reaches the brokers, and else with sdtd's own
 /// client.
@@ -23,28 +23,30 @@ pub(crate) async fn probe_round_trip(
 ) -> Result<ProbeAnswer> {
     let report = match direct_exchange(client, brokers_of(driver_request)).await? {
         Some(exchange) => {
-            message_probe::run_message_probe(client, exchange.as_ref(), MESSAGE).await?
+            message_probe::run_message_probe(client, exchange.as_ref(), MESSAGE_TIMEOUT).await?
         }
-        None => message_probe::run_message_probe(client, &OwnExchange(client), MESSAGE).await?,
+        None => {
+            message_probe::run_message_probe(client, &OwnExchange(client), MESSAGE_TIMEOUT).await?
+        }
     };
 
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (id, error) in report.failures() {
-        wrong.push(format!("broker {id}: {error}"));
+        problems.push(format!("broker {id}: {error}"));
     }
     for id in expected_broker_ids(driver_request) {
         if !report.brokers.contains_key(&id) {
-            wrong.push(format!("broker {id} is not registered"));
+            problems.push(format!("broker {id} is not registered"));
         }
     }
     if let Err(error) = &report.group {
-        wrong.push(format!("consumer groups do not work: {error}"));
+        problems.push(format!("consumer groups do not work: {error}"));
     }
     if let Some(error) = &report.leftover {
-        wrong.push(format!("the probe topic was not removed: {error}"));
+        problems.push(format!("the probe topic was not removed: {error}"));
     }
-    if !wrong.is_empty() {
-        return Ok(ProbeAnswer::NotYet(wrong.join("; ")));
+    if !problems.is_empty() {
+        return Ok(ProbeAnswer::NotYet(problems.join("; ")));
     }
     Ok(ProbeAnswer::Yes(Some(format!(
         "through each of {} brokers, and with a consumer group",
@@ -72,7 +74,7 @@ async fn direct_exchange<'a>(
     let had_consumers = client
         .fetch_metadata()
         .await?
-        .topic(super::rdkafka_exchange::OFFSETS)
+        .topic(super::rdkafka_exchange::OFFSETS_TOPIC)
         .is_some();
     Ok(Some(if had_consumers {
         Box::new(write)

@@ -1,7 +1,7 @@
-//! One connection to one broker or controller: frames, correlation IDs, and the choice of versions.
+//! One connection to one broker or controller: framing, correlation IDs, and version negotiation.
 //!
-//! Every request passes here, so this is where requests and refusals get into the debug log. The
-//! contents of requests and responses never do.
+//! Every request passes through here, so this is where requests and error codes are written to the
+//! debug log. The contents of requests and responses are never logged.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,15 +25,15 @@ use super::error::{BrokerError, Result, upstream_name};
 use super::request::{KafkaRequest, api_name, is_forwarded, is_frequent};
 use super::response_body::decode_response;
 
-/// The longest response that is accepted. Responses to admin requests are far shorter.
-const FRAME_LIMIT: usize = 32 << 20;
+/// The maximum size of a response. Responses to admin requests are far smaller.
+const MAX_FRAME_BYTES: usize = 32 << 20;
 /// The name of this client in the brokers' request logs.
 const CLIENT_ID: &str = "sdtd";
-/// The version of the first request. Brokers before Kafka 2.4 and simulators answer it with error
-/// 35.
+/// The version of the initial `ApiVersions` request. Brokers before Kafka 2.4 and mock brokers
+/// respond with `UNSUPPORTED_VERSION`.
 const API_VERSIONS: i16 = 3;
 /// The error code `UNSUPPORTED_VERSION`.
-const UNSUPPORTED: i16 = 35;
+const UNSUPPORTED_VERSION: i16 = 35;
 /// How long a KRaft broker waits for a controller before it looks for another one: the default of
 /// `controller.socket.timeout.ms`. If the active controller's host has lost its power or address,
 /// the first request that each broker forwards takes that long.
@@ -56,8 +56,8 @@ impl BrokerConnection {
     /// as long as `limit`.
     ///
     /// # Errors
-    /// [`BrokerError::Dial`] if it can't be reached, or an error of [`Self::send`] if what answers
-    /// is not a broker.
+    /// [`BrokerError::Dial`] if the broker can't be reached, or an error of [`Self::send`] if the
+    /// peer is not a broker.
     pub async fn open(dialer: &dyn Dialer, host: &str, port: u16, limit: Duration) -> Result<Self> {
         let addr = format!("{host}:{port}");
         let started = Instant::now();
@@ -81,7 +81,8 @@ impl BrokerConnection {
     /// Creates a connection over an existing stream, and asks the broker which API versions it
     /// supports.
     pub async fn over_stream(addr: String, stream: BoxedStream, limit: Duration) -> Result<Self> {
-        // A start that cannot be guessed: bytes of another protocol never pass for an answer.
+        // Start at a random correlation ID, so that another protocol's bytes don't pass for a
+        // response.
         let next_id = fastrand::i32(0..1 << 30);
         let mut this = Self {
             addr,
@@ -91,17 +92,17 @@ impl BrokerConnection {
             broken: false,
         };
 
-        let mut answer = this.request_versions(API_VERSIONS, limit).await?;
-        if answer.error_code == UNSUPPORTED {
-            answer = this.request_versions(0, limit).await?;
+        let mut response = this.request_versions(API_VERSIONS, limit).await?;
+        if response.error_code == UNSUPPORTED_VERSION {
+            response = this.request_versions(0, limit).await?;
         }
 
-        if answer.error_code != 0 {
-            let detail = format!("error {} to the first question", answer.error_code);
+        if response.error_code != 0 {
+            let detail = format!("error {} to the first question", response.error_code);
             return Err(this.malformed_response(api_name::<ApiVersionsRequest>(), detail));
         }
 
-        for api in &answer.api_keys {
+        for api in &response.api_keys {
             let versions = VersionRange {
                 min: api.min_version,
                 max: api.max_version,
@@ -116,8 +117,8 @@ impl BrokerConnection {
         &self.addr
     }
 
-    /// Consumes the connection and returns its stream, on which another connection can go on after
-    /// a login.
+    /// Consumes the connection and returns its stream, which another connection can reuse after
+    /// authentication.
     pub(crate) fn into_stream(self) -> BoxedStream {
         self.stream
     }
@@ -196,10 +197,10 @@ impl BrokerConnection {
         }
         let body = self.exchange_frames(&request, version, limit).await?;
 
-        // "I don't know that version" is always written in version 0.
-        let refused = body.get(..2) == Some(&UNSUPPORTED.to_be_bytes()[..]);
+        // An `UNSUPPORTED_VERSION` response is always encoded in version 0.
+        let refused = body.get(..2) == Some(&UNSUPPORTED_VERSION.to_be_bytes()[..]);
         if refused {
-            return Ok(ApiVersionsResponse::default().with_error_code(UNSUPPORTED));
+            return Ok(ApiVersionsResponse::default().with_error_code(UNSUPPORTED_VERSION));
         }
         decode_response(body, version)
             .map_err(|detail| self.malformed_response(api_name::<ApiVersionsRequest>(), detail))
@@ -222,10 +223,11 @@ impl BrokerConnection {
             detail: e.to_string(),
         })?;
 
-        // Set until the whole answer is here: a future dropped in between leaves it so.
+        // Cleared once the whole response has arrived, so a dropped future leaves the connection
+        // broken.
         self.broken = true;
-        let answer = timeout(limit, send_and_receive(&mut self.stream, &frame)).await;
-        let mut body = match answer {
+        let response = timeout(limit, send_and_receive(&mut self.stream, &frame)).await;
+        let mut body = match response {
             Ok(Ok(body)) => body,
             Ok(Err(e)) if e.kind() == io::ErrorKind::InvalidData => {
                 return Err(self.malformed_response(api, e.to_string()));
@@ -256,11 +258,11 @@ impl BrokerConnection {
         Ok(body)
     }
 
-    fn malformed_response(&self, api: &'static str, detail: String) -> BrokerError {
+    fn malformed_response(&self, api: &'static str, detail: impl ToString) -> BrokerError {
         BrokerError::Malformed {
             addr: self.addr.clone(),
             api,
-            detail,
+            detail: detail.to_string(),
         }
     }
 }
@@ -340,7 +342,7 @@ pub(crate) async fn read_frame(stream: &mut BoxedStream) -> io::Result<Bytes> {
     let length = stream.read_i32().await?;
     let length = usize::try_from(length)
         .ok()
-        .filter(|n| (4..=FRAME_LIMIT).contains(n))
+        .filter(|n| (4..=MAX_FRAME_BYTES).contains(n))
         .ok_or_else(|| invalid_data(format!("a frame of {length} bytes")))?;
 
     let mut body = Vec::new();

@@ -1,4 +1,4 @@
-//! Where a broker listens, and how that is written.
+//! A broker's host and port, formatted and parsed as `HOST:PORT`.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! What can go wrong between `sdtd` and a broker, in words.
+//! The errors of requests to brokers and of changes to a cluster, with their messages.
 
 use std::fmt;
 use std::io;
@@ -20,7 +20,7 @@ pub enum BrokerError {
     Dial {
         /// The broker, as `host:port`.
         addr: String,
-        /// Why not.
+        /// The cause of the failure.
         source: io::Error,
     },
     /// The connection broke during a request.
@@ -30,10 +30,10 @@ pub enum BrokerError {
         addr: String,
         /// The request's name.
         api: &'static str,
-        /// Why.
+        /// The cause of the failure.
         source: io::Error,
     },
-    /// The broker did not answer in time.
+    /// The broker did not respond in time.
     #[error("{addr}: no answer to {api} within {} s", after.as_secs_f32())]
     Timeout {
         /// The broker, as `host:port`.
@@ -50,7 +50,7 @@ pub enum BrokerError {
         addr: String,
         /// The request's name.
         api: &'static str,
-        /// Why it can't be decoded.
+        /// Why the response can't be decoded.
         detail: String,
     },
     /// The request can't be encoded.
@@ -62,7 +62,7 @@ pub enum BrokerError {
         api: &'static str,
         /// The version chosen.
         version: i16,
-        /// Why it can't be encoded.
+        /// Why the request can't be encoded.
         detail: String,
     },
     /// The broker and this client have no version of the request in common.
@@ -79,8 +79,8 @@ pub enum BrokerError {
     /// No broker could be reached; contains the error of each.
     #[error("no broker answers: {}", join_items(.0))]
     NoBroker(Vec<BrokerError>),
-    /// Brokers report changing replicas, but the controller no reassignments, however often they
-    /// are asked.
+    /// The brokers' replica lists keep changing, although the controller lists no reassignment for
+    /// them.
     #[error(
         "the brokers report replicas that are being moved, but the controller does not move them"
     )]
@@ -88,16 +88,16 @@ pub enum BrokerError {
     /// The cluster does not list this broker.
     #[error("broker {0} is not registered in the cluster")]
     UnknownBroker(i32),
-    /// No broker was the controller for as long as was waited.
+    /// The cluster had no controller for this long.
     #[error("the cluster has had no controller for {} s", .0.as_secs())]
     NoController(Duration),
-    /// No controller answers that it leads.
+    /// No KRaft controller reports itself as the leader.
     #[error("no controller is the leader")]
     NoLeader,
-    /// A condition did not come true in time.
+    /// A polled condition was not met before the timeout.
     #[error("{what} after {} s", after.as_secs_f32())]
     NotYet {
-        /// What is still missing.
+        /// A description of the unmet condition.
         what: String,
         /// How long the client waited.
         after: Duration,
@@ -144,8 +144,8 @@ impl BrokerError {
         }
     }
 
-    /// Whether a broker was unreachable, too slow, or sent an unreadable response, so that another
-    /// one may be asked.
+    /// Whether a broker was unreachable, timed out, or sent a malformed response, so that another
+    /// broker may be tried.
     pub fn is_transport_error(&self) -> bool {
         matches!(
             self,
@@ -176,7 +176,7 @@ impl BrokerError {
 /// A broker's error for one part of a request, such as a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerRefusal {
-    /// What was refused, such as a topic or a partition.
+    /// The resource that the error is about, such as a topic or a partition.
     pub what: String,
     /// The protocol's error.
     pub code: ResponseError,

@@ -1,8 +1,8 @@
-//! Kafka's wire protocol: connections, requests, and what can go wrong with them.
+//! Kafka's wire protocol: connections, requests, and errors.
 //!
-//! Nothing here knows which broker is to be asked. Connections are opened by a `Dialer`, so they
+//! Nothing here chooses the broker for a request. Connections are opened by a `Dialer`, so they
 //! work through SSH tunnels and with TLS. Each request is sent in the highest version that both
-//! sides know.
+//! sides support.
 
 mod connection;
 mod endpoint;

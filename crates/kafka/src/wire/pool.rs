@@ -4,8 +4,8 @@
 //! 2. A connection carries one request at a time. So a request that may take long, such as a fetch,
 //!    needs a pool of its own.
 //! 3. A connection on which a request failed or was abandoned is replaced for the next request.
-//! 4. If a connection that was open already breaks during a request, the request is sent once more
-//!    on a new one. Nothing else is repeated here.
+//! 4. If a reused connection breaks during a request, the request is retried once on a new
+//!    connection. Nothing else is retried here.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,10 +20,10 @@ use super::endpoint::BrokerEndpoint;
 use super::error::{BrokerError, Result};
 use super::request::KafkaRequest;
 
-/// The place of one address's connection. It is locked during a request.
+/// The slot for one address's connection. It is locked during a request.
 type ConnectionSlot = Arc<tokio::sync::Mutex<Option<BrokerConnection>>>;
 
-/// Open connections by address, with one time limit for all their requests.
+/// Open connections by address, with one timeout for all their requests.
 pub struct ConnectionPool {
     dialer: Arc<dyn Dialer>,
     timeout: Duration,
@@ -45,12 +45,12 @@ impl ConnectionPool {
         Arc::clone(&self.dialer)
     }
 
-    /// Returns the time limit of one request.
+    /// Returns the request timeout.
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// Changes the time limit of one request.
+    /// Sets the request timeout.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;
     }
@@ -70,8 +70,9 @@ impl ConnectionPool {
                 .send_capped(request, max_version, self.timeout)
                 .await
             {
-                // Closed by the other side, most likely while idle. Every request made here may be
-                // sent twice; at worst the second is refused since the first was done.
+                // The peer closed the connection, most likely while it was idle. Every request of
+                // this crate is safe to send twice: at worst the retry is rejected because the
+                // first attempt succeeded.
                 Err(error @ BrokerError::Io { .. }) => {
                     debug!(%error, "sending the request again on a new connection");
                 }
@@ -92,12 +93,12 @@ impl ConnectionPool {
         result
     }
 
-    /// Whether the host of an address is probably off.
+    /// Whether the host of an address is probably powered off.
     pub fn is_probably_off(&self, endpoint: &BrokerEndpoint) -> bool {
         self.dialer.is_probably_off(&endpoint.host)
     }
 
-    /// Whether a request to this address could be sent at once, without connecting or waiting.
+    /// Whether a request to this address could be sent immediately, without connecting or waiting.
     pub fn has_idle_connection(&self, endpoint: &BrokerEndpoint) -> bool {
         let slots = self.lock_slots();
         let Some(Ok(slot)) = slots.get(endpoint).map(|slot| slot.try_lock()) else {

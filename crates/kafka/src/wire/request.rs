@@ -1,4 +1,5 @@
-//! The requests that sdtd sends, and where their responses have error codes.
+//! The request types that sdtd sends, with their maximum versions and the locations of error codes
+//! in their responses.
 
 use kafka_protocol::messages::{self, ApiKey, TopicName};
 use kafka_protocol::protocol::{Request, StrBytes};
@@ -6,7 +7,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 /// An error code other than 0 in a response, with the broker's message if it sent one.
 pub type ReportedError<'a> = (i16, Option<&'a str>);
 
-/// A request that sdtd sends. A new one needs a line in the table below.
+/// A request type that sdtd sends. A new type needs a line in the `kafka_requests!` table.
 pub trait KafkaRequest: Request {
     /// The highest version that sdtd is written for. A later one may need other fields: version 10
     /// of `OffsetCommit` names topics only by ID (KIP-848).
@@ -16,8 +17,8 @@ pub trait KafkaRequest: Request {
     fn list_errors(response: &Self::Response) -> Vec<ReportedError<'_>>;
 }
 
-/// Adds the errors at one place of a response to `$errors`. A place is a path through lists, which
-/// ends in `code`, or in `message` if the code comes with one.
+/// Adds the errors at one location in a response to `$errors`. A location is a path through lists,
+/// which ends in `code`, or in `message` if the code comes with an error message.
 macro_rules! add_errors {
     ($errors:ident, $part:ident, code) => {
         if $part.error_code != 0 {
@@ -95,7 +96,7 @@ kafka_requests! {
 }
 
 /// The requests that producers, consumers and the collector repeat for as long as they run.
-const FREQUENT: [ApiKey; 9] = [
+const FREQUENT_APIS: [ApiKey; 9] = [
     ApiKey::Produce,
     ApiKey::Fetch,
     ApiKey::ListOffsets,
@@ -109,12 +110,12 @@ const FREQUENT: [ApiKey; 9] = [
 
 /// Whether a request is sent so often that it would crowd everything else out of the debug log.
 pub fn is_frequent<R: Request>() -> bool {
-    FREQUENT.iter().any(|key| *key as i16 == R::KEY)
+    FREQUENT_APIS.iter().any(|key| *key as i16 == R::KEY)
 }
 
 /// The requests that a KRaft broker forwards to the active controller (KIP-590). Those about the
 /// quorum are left out: sdtd sends them to controllers directly, if it knows any.
-const FORWARDED: [ApiKey; 12] = [
+const FORWARDED_APIS: [ApiKey; 12] = [
     ApiKey::AlterPartitionReassignments,
     ApiKey::AlterUserScramCredentials,
     ApiKey::CreateAcls,
@@ -131,7 +132,7 @@ const FORWARDED: [ApiKey; 12] = [
 
 /// Whether a KRaft broker forwards a request to the active controller.
 pub fn is_forwarded<R: Request>() -> bool {
-    FORWARDED.iter().any(|key| *key as i16 == R::KEY)
+    FORWARDED_APIS.iter().any(|key| *key as i16 == R::KEY)
 }
 
 /// Returns the name of a request type without "Request", such as `Metadata`.

@@ -1,9 +1,9 @@
-//! Decodes a response within a bound on the memory that its lists can take.
+//! Decodes a response with a bound on the memory that its arrays can allocate.
 //!
-//! The decoder reserves a list's elements before it reads them, and accepts as many as the frame has
-//! bytes left. An element takes up to 200 bytes, so a frame of 32 MiB could claim gigabytes. Nearly
-//! all bytes of a real frame of that size are messages, which are not copied. So the decoder only
-//! gets a small budget for all other bytes.
+//! The decoder allocates an array's elements before it reads them, and accepts as many as the frame
+//! has bytes left. An element takes up to 200 bytes, so a frame of 32 MiB could allocate gigabytes.
+//! Nearly all bytes of a real frame of that size are records, which are not copied. So the decoder
+//! only gets a small budget for all other bytes.
 
 use std::ops::Range;
 
@@ -11,20 +11,29 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::{ByteBuf, NotEnoughBytesError};
 
-/// The bytes that numbers and lengths may take in one response. The metadata of a partition with
-/// three replicas have 42, so this is enough for about 25,000 partitions.
+/// The budget for numbers and lengths in one response. The metadata of a partition with three
+/// replicas take 42 bytes, so this is enough for about 25,000 partitions.
 const MAX_FIELD_BYTES: usize = 1 << 20;
 
+/// A response body that does not match the schema of its API version.
+#[derive(Debug, thiserror::Error)]
+#[error("version {version}: {source}")]
+pub(crate) struct DecodeError {
+    version: i16,
+    source: anyhow::Error,
+}
+
 /// Decodes the body of a response; the error says what is wrong with it.
-pub(crate) fn decode_response<R: Decodable>(body: Bytes, version: i16) -> Result<R, String> {
+pub(crate) fn decode_response<R: Decodable>(body: Bytes, version: i16) -> Result<R, DecodeError> {
     let mut body = BoundedBody {
         bytes: body,
         budget: MAX_FIELD_BYTES,
     };
-    R::decode(&mut body, version).map_err(|error| format!("version {version}: {error}"))
+    R::decode(&mut body, version).map_err(|source| DecodeError { version, source })
 }
 
-/// A body that seems to end with its budget, except for strings and byte arrays.
+/// A response body that reports no more remaining bytes than its budget. Strings and byte arrays do
+/// not count against the budget.
 struct BoundedBody {
     bytes: Bytes,
     budget: usize,
@@ -74,7 +83,7 @@ mod tests {
         let mut body = [0, 8 << 20].map(i32::to_be_bytes).concat();
         body.resize(9 << 20, 0);
         let error = decode_response::<FetchResponse>(body.into(), 4).unwrap_err();
-        assert!(error.contains("Array length"), "{error}");
+        assert!(error.to_string().contains("Array length"), "{error}");
     }
 
     #[test]
@@ -84,6 +93,6 @@ mod tests {
         let response = FetchResponse::default().with_responses(vec![topic]);
         let mut body = BytesMut::new();
         response.encode(&mut body, 12).unwrap();
-        assert_eq!(decode_response(body.freeze(), 12), Ok(response));
+        assert_eq!(decode_response(body.freeze(), 12).ok(), Some(response));
     }
 }

@@ -8,7 +8,7 @@ use super::UnwritableValue;
 const FORMAT: &str = "a line of this file";
 const BLANKS: [char; 2] = [' ', '\t'];
 
-/// Formats a text as one argument: unchanged if it is one already, else quoted.
+/// Formats a text as one argument: unchanged if it already parses as one argument, else quoted.
 ///
 /// # Errors
 /// When the text has a line break or a zero byte.
@@ -77,7 +77,7 @@ fn count_arguments(text: &str) -> Option<usize> {
                 }
                 _ => continue,
             },
-            // A variable of the environment.
+            // An environment variable, which is expanded within double quotes.
             ('$', Some('"')) => {
                 let next = rest.as_str().chars().next()?;
                 let begins_name = next.is_ascii_alphabetic() || matches!(next, '_' | '{');
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_in_the_files_own_syntax_are_kept() {
+    fn values_with_valid_syntax_are_unchanged() {
         for text in ["uri depth 3", "10m", "", "'GET /a b'", "a\\ b \"c d\" \\#"] {
             assert_eq!(write_arguments(text).as_deref(), Ok(text));
         }

@@ -1,8 +1,8 @@
 //! Writes values into the file formats that services read, one writer per format.
 //!
-//! Each writer escapes what its format would read as something else, so that the service gets
-//! exactly the text that the inventory holds. A value that needs no escaping is written unchanged:
-//! a file that differs restarts its service. Words of a shell are always quoted by
+//! Each writer escapes the characters that are special in its format, so that the service gets
+//! exactly the text that the inventory holds. A value that needs no escaping is written unchanged,
+//! since any change to a file restarts its service. Shell words are always quoted by
 //! [`shell::quote`].
 //!
 //! The tests read files back with each format's own reader (`tests/catalog/formats.rs`).
@@ -20,7 +20,7 @@ pub mod yaml;
 pub struct UnwritableValue {
     /// The format, as the subject of a sentence.
     pub format: &'static str,
-    /// What it can't hold.
+    /// A description of the character that the format can't represent.
     pub what: String,
 }
 
@@ -44,7 +44,7 @@ impl UnwritableValue {
     }
 }
 
-/// Lists what the writers of all formats make of a text, except where they leave it unchanged.
+/// Lists the escaped forms of a text in all formats, except those that equal the text.
 #[must_use]
 pub fn list_written_forms(text: &str) -> Vec<String> {
     let mut forms = vec![
@@ -61,7 +61,7 @@ pub fn list_written_forms(text: &str) -> Vec<String> {
         json = json.replace(special, &format!("\\u{:04x}", u32::from(special)));
     }
 
-    // Without the quotes around them.
+    // Strip the surrounding quotes from these forms.
     for quoted in [
         json,
         yaml::write_quoted(text),

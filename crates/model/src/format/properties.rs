@@ -13,7 +13,7 @@ pub fn escape_value(text: &str) -> String {
     let mut is_leading = true;
     for c in text.chars() {
         match c {
-            // Blanks after the `=` are skipped, others belong to the value.
+            // Java skips leading blanks of a value, so only those need escaping.
             ' ' | '\t' if is_leading => out.push_str(if c == ' ' { "\\ " } else { "\\t" }),
             '\t' => out.push(c),
             _ => push_escaped(&mut out, c),
@@ -54,7 +54,7 @@ fn push_escaped(out: &mut String, c: char) {
     }
 }
 
-/// Parses a properties file into unescaped keys and values. Of a repeated key, the last counts.
+/// Parses a properties file into unescaped keys and values. For a duplicate key, the last wins.
 #[must_use]
 pub fn parse(text: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();

@@ -22,7 +22,7 @@ mod tests {
     use super::quote_if_needed;
 
     #[test]
-    fn words_are_quoted_where_they_need_it() {
+    fn shell_words_are_quoted_only_if_needed() {
         assert_eq!(quote_if_needed("/opt/java/bin/java"), "/opt/java/bin/java");
         assert_eq!(quote_if_needed("/home/a b/it's"), r"'/home/a b/it'\''s'");
         assert_eq!(quote_if_needed(""), "''");

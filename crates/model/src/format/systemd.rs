@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 /// Quotes an argument for a command line of a systemd unit, such as `ExecStart=`.
 #[must_use]
 pub fn quote_argument(text: &str) -> String {
-    // Variables are replaced in command lines only.
+    // systemd expands variables only in command lines, so `$` is escaped only here.
     quote_environment(text).replace('$', "$$")
 }
 
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_quoted_where_they_need_it() {
+    fn paths_are_quoted_only_if_needed() {
         assert_eq!(quote_path("/var/lib/x"), "/var/lib/x");
         assert_eq!(quote_path("/mnt/50%"), "/mnt/50%%");
         assert_eq!(quote_path("/mnt/a \"b\""), r#""/mnt/a \"b\"""#);

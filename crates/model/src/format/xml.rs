@@ -6,14 +6,14 @@ use super::UnwritableValue;
 #[must_use]
 pub fn escape(text: &str) -> String {
     let text = text.replace('&', "&amp;").replace('<', "&lt;");
-    // A reader turns a carriage return into a line feed.
+    // An XML parser would normalize a literal carriage return to a line feed.
     text.replace('>', "&gt;").replace('\r', "&#13;")
 }
 
 /// Like [`escape`], but checks the text first.
 ///
 /// # Errors
-/// When it has a character that XML does not allow, not even escaped.
+/// When the text has a character that XML does not allow, even escaped.
 pub fn try_escape(text: &str) -> Result<String, UnwritableValue> {
     let is_forbidden = |c: char| {
         let control = c < ' ' && !matches!(c, '\t' | '\n' | '\r');

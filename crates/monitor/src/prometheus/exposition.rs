@@ -5,14 +5,13 @@ use std::fmt::Write as _;
 
 use indexmap::IndexMap;
 
-use sdtd_plan_model::connector_model::{ConnectorState, ObservedConnector};
-use sdtd_plan_model::job_model::JobReport;
+use sdtd_plan_model::{ConnectorState, JobReport, ObservedConnector};
 
 use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
 
-/// The lines of each metric by its name, since the format wants them together.
+/// The lines of each metric by name, since the format requires them to be contiguous.
 #[derive(Default)]
 struct MetricFamilies(IndexMap<String, String>);
 
@@ -36,21 +35,23 @@ impl MetricFamilies {
         SampleWriter {
             families: self,
             prefix,
-            labels: match pairs.is_empty() {
-                true => String::new(),
-                false => format!("{{{}}}", pairs.join(",")),
+            labels: if pairs.is_empty() {
+                String::new()
+            } else {
+                format!("{{{}}}", pairs.join(","))
             },
         }
     }
 }
 
 impl SampleWriter<'_> {
-    /// Adds a sample unless its value is `None`. A metric's first sample brings `HELP` and `TYPE`.
+    /// Adds a sample unless its value is `None`. The first sample of a metric adds `HELP` and
+    /// `TYPE`.
     fn add_sample(&mut self, name: &str, help: &str, value: impl Into<Option<f64>>) {
         let Some(value) = value.into() else { return };
         let name = format!("{}{name}", self.prefix);
 
-        // Prometheus reserves this ending for summaries, and a service's own numbers may be
+        // Prometheus reserves the suffix `_sum` for summaries, and a service's own metrics may be
         // counters.
         let is_untyped = self.prefix.is_empty() || name.ends_with("_sum");
         let kind = if is_untyped { "untyped" } else { "gauge" };

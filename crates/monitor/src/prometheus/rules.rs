@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
 
-/// The beginning of the file. It has the rule for a dashboard that is gone, since all other alerts
-/// then seem to be over.
-const BEGINNING: &str = "groups:
+/// The header of the rule file. It has an alert for a dashboard that is down, since all other
+/// alerts would then look resolved.
+const HEADER: &str = "groups:
   - name: sdtd
     rules:
       - alert: DashboardDown
@@ -25,7 +25,7 @@ const BEGINNING: &str = "groups:
 /// `topic_service` adds the rules for its topics, and `delay_s` replaces the delays of all rules.
 #[must_use]
 pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) -> String {
-    let mut text = BEGINNING.to_owned();
+    let mut text = HEADER.to_owned();
     for kind in AlertKind::ALL {
         let definition = kind.definition();
         let delay_s = delay_s.unwrap_or(definition.delay_s);
@@ -38,11 +38,12 @@ pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) 
         let summary = summary.replace("{value}", r#"{{ $value | printf "%.0f" }}"#);
         let is_critical = kind.is_outage() || kind == AlertKind::PartitionsOffline;
 
-        let expression = match kind.is_expected_during_runs() {
-            true => format!("({condition}) unless on (job, instance) sdtd_run_active == 1"),
-            false => condition,
+        let expression = if kind.is_expected_during_runs() {
+            format!("({condition}) unless on (job, instance) sdtd_run_active == 1")
+        } else {
+            condition
         };
-        // The condition for groups has the delay in itself.
+        // The condition for groups already includes the delay.
         let delay_s = if kind == AlertKind::GroupFallsBehind {
             delay_s.min(60)
         } else {
@@ -128,7 +129,7 @@ fn format_disk_condition() -> String {
     let low = LOW_DISK_FRACTION * 100.0;
     let forecast = FORECAST_DISK_FRACTION * 100.0;
 
-    // As in `AlertTracker`, half of the hour must be known.
+    // As in `AlertTracker`, the forecast needs samples for half of the hour.
     let is_full_in_a_day = format!("predict_linear({free}[1h], 86400) < 0 and {free} offset 30m");
     format!("{percent} < {low:.0} or ({percent} < {forecast:.0} and {is_full_in_a_day})")
 }

@@ -1,4 +1,4 @@
-//! A distribution's package for another host, by an apt-get that is played.
+//! Tests of fetching a distribution's package for another host, with a fake apt-get.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -6,10 +6,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use base64::Engine as _;
 
 use super::super::apt::AptSystem;
-use super::support::{Bench, gzip, tar};
 use super::super::*;
+use super::support::{Bench, gzip, tar};
 
-fn answer(release: &str, names: &[&str]) -> Vec<String> {
+fn host_description(release: &str, names: &[&str]) -> Vec<String> {
     let files = gzip(&tar(names));
     let files = base64::engine::general_purpose::STANDARD.encode(files);
     let (one, two) = files.split_at(files.len() / 2);
@@ -20,7 +20,7 @@ fn answer(release: &str, names: &[&str]) -> Vec<String> {
     ]
 }
 
-/// An apt-get that says what it was asked, after `first`.
+/// Installs a fake apt-get that runs the shell code `first`, and then logs its arguments.
 fn apt(bench: &mut Bench, first: &str) {
     let script = format!(
         "#!/bin/sh\n{first}\necho \"$*\" >>$(dirname $0)/asked\n\
@@ -33,11 +33,11 @@ fn apt(bench: &mut Bench, first: &str) {
 }
 
 #[tokio::test]
-async fn what_the_host_lacks_is_fetched_with_its_own_sources() {
+async fn missing_packages_are_fetched_from_the_hosts_sources() {
     let mut bench = Bench::new();
     apt(&mut bench, "");
     let names = ["etc/apt/sources.list", "var/lib/dpkg/status", "../out"];
-    let system = AptSystem::parse(&answer("other os", &names)).unwrap();
+    let system = AptSystem::parse(&host_description("other os", &names)).unwrap();
     let got = bench
         .package_cache
         .fetch_apt_package("b", &system, &|_| {})
@@ -70,11 +70,11 @@ async fn what_the_host_lacks_is_fetched_with_its_own_sources() {
 #[tokio::test]
 async fn ctrl_c_does_not_reach_a_download() {
     let mut bench = Bench::new();
-    // A terminal signals the process group of sdtd, which is the fifth field in proc_pid_stat(5).
+    // A terminal signals sdtd's process group. Its ID is the fifth field in proc_pid_stat(5).
     let group = |pid: &str| format!("$(cut -d' ' -f5 /proc/{pid}/stat)");
     let (own, parents) = (group("$$"), group(&std::process::id().to_string()));
     apt(&mut bench, &format!("[ {own} != {parents} ] || exit 130"));
-    let system = AptSystem::parse(&answer("other os", &["var/lib/dpkg/status"])).unwrap();
+    let system = AptSystem::parse(&host_description("other os", &["var/lib/dpkg/status"])).unwrap();
 
     let cache = bench.package_cache;
     let fetched = cache.fetch_apt_package("b", &system, &|_| {}).await;
@@ -82,9 +82,9 @@ async fn ctrl_c_does_not_reach_a_download() {
 }
 
 #[tokio::test]
-async fn why_it_can_not_be_fetched_is_told() {
+async fn apt_failures_are_reported() {
     let mut bench = Bench::new();
-    let system = AptSystem::parse(&answer("other os", &["var/lib/dpkg/status"])).unwrap();
+    let system = AptSystem::parse(&host_description("other os", &["var/lib/dpkg/status"])).unwrap();
     let why = async |bench: &Bench| {
         let got = bench
             .package_cache

@@ -1,4 +1,4 @@
-//! What `apt-ask.sh` tells of a host, and what `apt.sh` asks for it, in each shell that runs them.
+//! Tests of `apt-ask.sh` and `apt.sh` in every supported shell.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,7 +7,7 @@ use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use super::super::apt::{AptSystem, DESCRIBE_HOST_SCRIPT, FETCH_SCRIPT};
 
-/// Asks a host that is the test's folder.
+/// Runs `apt-ask.sh` with the test's directory as the host's root.
 fn ask(test: &ShellTest) -> ScriptOutput {
     let root = test.folder().display();
     let os_release = format!(". '{root}/etc/os-release'");
@@ -18,7 +18,7 @@ fn ask(test: &ShellTest) -> ScriptOutput {
 }
 
 #[test]
-fn a_host_tells_its_release_sources_and_keys() {
+fn host_reports_its_release_sources_and_keys() {
     for test in ShellTest::in_each_shell() {
         test.write_program("apt-get", "exit 1");
         test.write_program("dpkg", "[ \"$*\" = --print-architecture ] && echo arm64");
@@ -32,7 +32,7 @@ fn a_host_tells_its_release_sources_and_keys() {
         for file in files {
             test.write(file, file);
         }
-        // A key that is a link is sent as what it leads to; one that leads nowhere does no harm.
+        // A symlinked key is sent with its target's content; a dangling symlink is harmless.
         fs::create_dir_all(test.path("etc/apt/keyrings")).unwrap();
         symlink(
             "../sources.list.d/a source.list",
@@ -40,7 +40,7 @@ fn a_host_tells_its_release_sources_and_keys() {
         )
         .unwrap();
         symlink("nowhere", test.path("etc/apt/keyrings/dangling")).unwrap();
-        // Logins at mirrors stay on the host.
+        // Mirror credentials must not leave the host.
         test.write("etc/apt/auth.conf", "password x");
 
         let out = ask(&test);
@@ -63,14 +63,14 @@ fn a_host_tells_its_release_sources_and_keys() {
         ];
         assert_eq!(sent, expected, "{}", test.shell_name());
 
-        // Debian's next release has no name there yet.
+        // Debian's unreleased version has no `VERSION_CODENAME` yet.
         test.write("etc/os-release", "ID=debian\n");
         assert!(ask(&test).stdout.starts_with("@system arm64 debian -\n"));
     }
 }
 
 #[test]
-fn a_host_without_apt_tells_nothing() {
+fn host_without_apt_fails_without_output() {
     for tool in ["apt-get", "dpkg"] {
         for mut test in ShellTest::in_each_shell() {
             test.hide_tools(&[tool]);
@@ -80,19 +80,19 @@ fn a_host_without_apt_tells_nothing() {
     }
 }
 
-/// Fetches a package by an `apt-get` that is played.
+/// Runs `apt.sh` with a fake `apt-get`.
 fn fetch(test: &ShellTest, apt_get: &str, theirs: &str) -> ScriptOutput {
     let note = "echo \"$*\" >>\"${0%/*}/asked\"";
     test.write_program("apt-get", &format!("{note}\n{apt_get}"));
     let _ = fs::remove_file(test.path("asked"));
-    // As its caller does: the text is an argument, and so are the words behind it.
+    // Set the positional parameters, as the real caller does with `sh -c SCRIPT sh ARGS…`.
     test.run(&format!(
         "set -- apt-get \"$PWD/a root\" kit arm64 '{theirs}' download\n{FETCH_SCRIPT}"
     ))
 }
 
 #[test]
-fn only_the_files_that_a_host_lacks_are_named() {
+fn fetch_lists_only_the_debs_that_the_host_lacks() {
     let apt_get = "case $* in *--print-uris*)\n\
         echo \"'http://a/b/kit_1%3a2_arm64.deb' kit_1%3a2_arm64.deb 9 SHA256:0\"\n\
         echo \"'http://a/x.deb' ../x.deb 9 SHA256:0\"\n\
@@ -113,7 +113,7 @@ fn only_the_files_that_a_host_lacks_are_named() {
 }
 
 #[test]
-fn a_failure_of_apt_get_is_told_and_names_no_file() {
+fn apt_get_failure_is_reported_and_lists_no_files() {
     let fails = |when: &str| format!("case $* in *{when}*) echo 'E: no' >&2; exit 100 ;; esac");
     for test in ShellTest::in_each_shell() {
         for when in ["update", "--download-only", "--print-uris"] {

@@ -1,10 +1,10 @@
-//! Bundles: what goes in comes out, once, and nothing that was changed on the way.
+//! Tests of bundles: round trips, deduplication, and the detection of modified content.
 
 use super::super::bundle::write_bundle;
-use super::support::{Bench, gzip, request, tar};
 use super::super::*;
+use super::support::{Bench, gzip, request, tar};
 
-/// A request and the file that it was answered with.
+/// Creates a package request and the archive that it resolves to.
 fn packed(
     bench: &Bench,
     name: &str,
@@ -26,7 +26,7 @@ fn packed(
 }
 
 #[tokio::test]
-async fn what_serves_several_architectures_is_there_once() {
+async fn package_shared_by_architectures_is_bundled_once() {
     let bench = Bench::new();
     let (mill, loom) = (gzip(&tar(&["mill/a.jar"])), gzip(&tar(&["loom/b"])));
     let arm = gzip(&tar(&["loom/c"]));
@@ -57,23 +57,23 @@ async fn what_serves_several_architectures_is_there_once() {
         ]
     );
 
-    let shelf = PackageCache::new(bench.dir.path().join("cache")).with_user_packages(&out);
+    let cache = PackageCache::new(bench.dir.path().join("cache")).with_user_packages(&out);
     for (mut wanted, artifact) in packages {
-        // What the inventory names is not here.
+        // The file that the inventory names does not exist on this machine.
         wanted.given = Some("/nonexistent/mill.tgz".into());
-        let got = shelf.resolve(&wanted, &|_| {}).await.unwrap();
+        let got = cache.resolve(&wanted, &|_| {}).await.unwrap();
         assert_eq!(got.sha256, artifact.sha256);
         assert_eq!((got.strip, got.format), (1, ArchiveFormat::TarGz));
         assert_eq!(got.origin, "bundle (archive x)");
-        assert_eq!(shelf.find_cached(&wanted), Some(got));
+        assert_eq!(cache.find_cached(&wanted), Some(got));
     }
     let mut wanted = request("mill", "3.9.1");
     wanted.arch = CpuArchitecture::Armhf;
-    let error = shelf.resolve(&wanted, &|_| {}).await.unwrap_err();
+    let error = cache.resolve(&wanted, &|_| {}).await.unwrap_err();
     let error = error.to_string();
     let why = "all.tar: has only 3.9.1 for x86_64 and aarch64";
     assert!(error.contains(why), "{error}");
-    assert!(!shelf.may_use_network());
+    assert!(!cache.may_use_network());
 }
 
 #[tokio::test]
@@ -93,7 +93,7 @@ async fn later_runs_find_the_packages_of_a_cluster_without_its_bundle() {
     let found = new_run().resolve(&wanted, &|_| {}).await.unwrap();
     assert_eq!(found.sha256, archive.sha256);
 
-    // Another cluster did not ask for that bundle.
+    // A cluster that does not run this package must not get it from the unpacked bundle.
     for in_use in [vec![], vec!["0".repeat(12)]] {
         wanted.in_use = in_use;
         new_run().resolve(&wanted, &|_| {}).await.unwrap_err();
@@ -101,7 +101,7 @@ async fn later_runs_find_the_packages_of_a_cluster_without_its_bundle() {
 }
 
 #[tokio::test]
-async fn a_damaged_copy_of_a_bundle_in_the_cache_is_passed_over_or_repaired() {
+async fn damaged_unpacked_bundle_is_skipped_or_repaired() {
     let bench = Bench::new();
     let content = gzip(&tar(&["mill/a.jar"]));
     let (mut wanted, archive) = packed(&bench, "mill", CpuArchitecture::X86_64, &content);
@@ -133,7 +133,7 @@ async fn a_damaged_copy_of_a_bundle_in_the_cache_is_passed_over_or_repaired() {
 }
 
 #[tokio::test]
-async fn a_package_that_changed_under_way_ends_in_no_bundle() {
+async fn bundle_is_not_written_if_a_package_has_changed() {
     let bench = Bench::new();
     let mut packages = vec![packed(&bench, "mill", CpuArchitecture::X86_64, b"one")];
     packages[0].1.sha256 = "0".repeat(64);
@@ -144,15 +144,15 @@ async fn a_package_that_changed_under_way_ends_in_no_bundle() {
 }
 
 #[tokio::test]
-async fn no_name_of_a_manifest_leads_out_of_its_folder() {
+async fn manifest_with_path_traversal_is_rejected() {
     let bench = Bench::with_packages(&[]);
     for name in ["../x.tar", "/x.tar", "..", "a/b.tar", ""] {
         let (wanted, artifact) = packed(&bench, "mill", CpuArchitecture::X86_64, b"x");
         let text = super::super::bundle::manifest_with_file(&[(wanted.clone(), artifact)], name);
         bench.file("sdtd-packages.json", text.as_bytes());
-        let shelf = PackageCache::new(bench.dir.path().join("cache"));
-        let shelf = shelf.with_user_packages(bench.dir.path().join("own"));
-        let error = shelf.resolve(&wanted, &|_| {}).await.unwrap_err();
+        let cache = PackageCache::new(bench.dir.path().join("cache"));
+        let cache = cache.with_user_packages(bench.dir.path().join("own"));
+        let error = cache.resolve(&wanted, &|_| {}).await.unwrap_err();
         assert!(error.to_string().contains("outside the bundle"), "{error}");
     }
 }

@@ -1,13 +1,13 @@
-//! Archives from a server, whole, cut, wrong and gone.
+//! Tests of archive downloads: complete, interrupted, corrupt and unavailable.
 
 use std::fs;
 use std::time::Duration;
 
-use super::support::{Bench, Page, Server, archive, release, request, sums};
 use super::super::{ArchiveFormat, PackageProgress, PackageSource, cache_files};
+use super::support::{Bench, Page, Server, archive, release, request, sums};
 
 #[tokio::test]
-async fn a_download_is_checked_kept_and_found_again() {
+async fn download_is_verified_and_cached() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/mill_2.13-3.9.1.tgz", Page::new(&body[..]));
     let mut wanted = request("mill", "3.9.1");
@@ -27,10 +27,10 @@ async fn a_download_is_checked_kept_and_found_again() {
     assert_eq!(bench.package_cache.find_cached(&wanted), Some(got.clone()));
     assert_eq!(bench.resolve(&wanted).await.unwrap(), got);
     assert_eq!(server.log.lock().unwrap().len(), 1);
-    let told = bench.told.lock().unwrap();
+    let progress_events = bench.progress_events.lock().unwrap();
     let total = Some(body.len() as u64);
     assert_eq!(
-        told.last(),
+        progress_events.last(),
         Some(&PackageProgress::Bytes {
             done: body.len() as u64,
             total
@@ -40,7 +40,7 @@ async fn a_download_is_checked_kept_and_found_again() {
 }
 
 #[tokio::test]
-async fn a_cut_download_goes_on_where_it_stopped() {
+async fn interrupted_download_is_resumed() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let mut page = Page::new(&body[..]);
     page.cut = Some(250_000);
@@ -61,7 +61,7 @@ async fn a_cut_download_goes_on_where_it_stopped() {
 }
 
 #[tokio::test]
-async fn a_later_run_asks_for_the_rest_of_the_same_file_only() {
+async fn later_run_resumes_only_the_same_file_version() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let mut wanted = request("mill", "3.9.1");
     let mut page = Page::new(&body[..]);
@@ -86,7 +86,7 @@ async fn a_later_run_asks_for_the_rest_of_the_same_file_only() {
     bench.resolve(&wanted).await.unwrap();
     assert_eq!(server.log.lock().unwrap()[0].1, 100_000);
 
-    // Another version of the file upstream: all of it is asked for.
+    // If the remote file has changed, the whole file is downloaded again.
     let cache = place.parent().unwrap();
     fs::remove_file(&place).unwrap();
     fs::write(&part, b"old").unwrap();
@@ -100,7 +100,7 @@ async fn a_later_run_asks_for_the_rest_of_the_same_file_only() {
 }
 
 #[tokio::test]
-async fn a_wrong_beginning_is_thrown_away_once() {
+async fn corrupt_partial_download_is_restarted_once() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/k.tgz", Page::new(&body[..]));
     let mut wanted = request("mill", "3.9.1");
@@ -126,7 +126,7 @@ async fn a_wrong_beginning_is_thrown_away_once() {
 }
 
 #[tokio::test]
-async fn a_wrong_file_is_not_used() {
+async fn corrupt_download_is_rejected_and_not_cached() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/k.tgz", Page::new(&body[..]));
     let mut wanted = request("mill", "3.9.1");
@@ -152,7 +152,7 @@ async fn a_wrong_file_is_not_used() {
 }
 
 #[tokio::test]
-async fn upstreams_sum_file_is_asked_where_no_checksum_is_known() {
+async fn published_checksum_is_used_if_none_is_pinned() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/k.tgz", Page::new(&body[..]));
     let sum = sums(&body).sha512.to_uppercase();
@@ -186,11 +186,11 @@ async fn upstreams_sum_file_is_asked_where_no_checksum_is_known() {
 }
 
 #[tokio::test]
-async fn a_download_waits_for_a_server_that_is_gone_for_a_while() {
-    // Longer than the four attempts that any server gets.
+async fn download_waits_out_a_server_outage() {
+    // The outage outlasts the four attempts that every server gets.
     let server = Server::start_with_outage(Duration::from_secs(2));
     let mut bench = Bench::new();
-    bench.package_cache.net.patience = Duration::from_secs(60);
+    bench.package_cache.net.outage_timeout = Duration::from_secs(60);
     let body = release();
     let mut page = Page::new(&body[..]);
     page.cut = Some(400_000);
@@ -205,7 +205,7 @@ async fn a_download_waits_for_a_server_that_is_gone_for_a_while() {
     assert_eq!(fs::read(got.path).unwrap(), body);
     assert!(
         bench
-            .told
+            .progress_events
             .lock()
             .unwrap()
             .contains(&PackageProgress::Retrying)
@@ -213,10 +213,10 @@ async fn a_download_waits_for_a_server_that_is_gone_for_a_while() {
 }
 
 #[tokio::test]
-async fn a_server_that_never_sent_a_file_is_not_waited_for() {
+async fn server_that_never_delivered_fails_fast() {
     let server = Server::start();
     let mut bench = Bench::new();
-    bench.package_cache.net.patience = Duration::from_secs(3600);
+    bench.package_cache.net.outage_timeout = Duration::from_secs(3600);
     let mut proxy_error = Page::new("");
     proxy_error.status = 503;
     let mut wanted = request("mill", "3.9.1");

@@ -1,14 +1,14 @@
-//! Packages made on this machine: jars assembled by Maven, a runtime linked from the JDK.
+//! Tests of locally built packages: jars assembled by Maven, and a runtime linked from the JDK.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use super::super::jar_lock_file::JarLockFile;
-use super::support::{Bench, request, sums};
 use super::super::*;
+use super::support::{Bench, request, sums};
 
-/// A client that behaves like mvn as far as it is used, and copies `jar` for each jar.
+/// Installs a fake `mvn` that runs the shell code `script`.
 pub(super) fn mvn(bench: &mut Bench, script: &str) {
     let path = bench.file("mvn", format!("#!/bin/sh\n{script}").as_bytes());
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -26,7 +26,7 @@ pub(super) fn locked(jars: &[(&str, &[u8])]) -> PackageSource {
 }
 
 #[tokio::test]
-async fn jars_are_checked_and_packed_the_same_each_time() {
+async fn jars_are_verified_and_packed_reproducibly() {
     let script = "mkdir jars; for jar in $(sed -n 's/.*<destFileName>\\(.*\\)<.dest.*/\\1/p' pom.xml)\n\
         do printf x >jars/$jar; echo \"[INFO] Copying $jar to jars/$jar\"; done\n";
     let mut wanted = request("mill", "3.9.1");
@@ -39,9 +39,9 @@ async fn jars_are_checked_and_packed_the_same_each_time() {
         assert_eq!((got.format, got.strip), (ArchiveFormat::Tar, 0));
         assert_eq!(got.origin, "maven (2 jars, locked)");
         assert_eq!(bench.package_cache.find_cached(&wanted), Some(got.clone()));
-        let told = bench.told.lock().unwrap();
+        let progress_events = bench.progress_events.lock().unwrap();
         assert_eq!(
-            told.last(),
+            progress_events.last(),
             Some(&PackageProgress::Jars { done: 2, total: 2 })
         );
         assert_eq!(bench.kept().len(), 2);
@@ -61,7 +61,7 @@ async fn jars_are_checked_and_packed_the_same_each_time() {
 }
 
 #[tokio::test]
-async fn an_unreachable_repository_is_not_waited_for_twice() {
+async fn maven_runs_offline_after_unreachable_repository() {
     let mut bench = Bench::new();
     mvn(
         &mut bench,
@@ -126,7 +126,7 @@ async fn real_jars_are_assembled() {
 }
 
 #[tokio::test]
-async fn the_own_program_is_refused_for_another_architecture() {
+async fn own_binary_is_rejected_for_another_architecture() {
     let mut wanted = request("mill", "1");
     (wanted.arch, wanted.sources) = (CpuArchitecture::Armhf, vec![PackageSource::OwnProgram]);
     let error = Bench::new().resolve(&wanted).await.unwrap_err();
@@ -173,7 +173,7 @@ async fn a_runtime_of_the_local_jdk_is_linked() {
 }
 
 #[test]
-fn all_lock_files_are_read() {
+fn all_catalog_lock_files_parse() {
     let locks = locks();
     assert!(locks.len() >= 4);
     for (path, text) in locks {

@@ -1,4 +1,4 @@
-//! The whole way of a package, from a request to the file.
+//! End-to-end tests of package resolution, from a request to the archive.
 
 mod apt;
 mod apt_scripts;

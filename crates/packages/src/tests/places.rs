@@ -1,12 +1,12 @@
-//! Which place a package is taken from, and what is said where none has it.
+//! Tests of where a package is found, and of the errors if no source has it.
 
 use std::time::Duration;
 
-use super::support::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 use super::super::*;
+use super::support::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 
 #[tokio::test]
-async fn every_place_is_named_where_none_has_it() {
+async fn not_found_error_lists_every_source_tried() {
     let server = Server::start();
     let mut bench = Bench::with_packages(&[("mill-3.9.0.tgz", b"")]);
     bench.package_cache.maven = "no-such-mvn".into();
@@ -63,8 +63,8 @@ async fn every_place_is_named_where_none_has_it() {
 }
 
 #[tokio::test]
-async fn a_silent_network_is_waited_for_once() {
-    // A server whose queue is full answers no one: connecting to it hangs.
+async fn server_is_not_retried_after_connect_timeout() {
+    // Fill the listen backlog, so that further connection attempts hang.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let far = format!("http://{address}/k.tgz");
@@ -81,7 +81,7 @@ async fn a_silent_network_is_waited_for_once() {
     let first = tokio::time::timeout(Duration::from_secs(60), bench.resolve(&wanted));
     first.await.unwrap().unwrap_err();
 
-    // With an empty queue, another attempt would connect.
+    // Drain the backlog, so that another attempt would connect.
     listener.set_nonblocking(true).unwrap();
     while listener.accept().is_ok() {}
     wanted.version = "2".into();
@@ -90,7 +90,7 @@ async fn a_silent_network_is_waited_for_once() {
 }
 
 #[tokio::test]
-async fn offline_nothing_is_asked() {
+async fn offline_mode_sends_no_requests() {
     let (server, mut bench) = (Server::start(), Bench::new());
     bench.package_cache = bench.package_cache.offline();
     let mut wanted = request("mill", "3.9.1");
@@ -104,7 +104,7 @@ async fn offline_nothing_is_asked() {
 }
 
 #[tokio::test]
-async fn a_users_file_is_taken_as_it_is() {
+async fn user_supplied_file_is_used_unchanged() {
     let bench = Bench::new();
     let mut wanted = request("mill", "3.9.1");
     let file = bench.file(
@@ -142,7 +142,7 @@ async fn a_users_file_is_taken_as_it_is() {
 }
 
 #[tokio::test]
-async fn a_file_with_upstreams_name_has_to_have_upstreams_checksum() {
+async fn file_with_upstream_name_must_match_upstream_checksum() {
     let body = release();
     let bench = Bench::with_packages(&[("mill_2.13-3.9.1.tgz", &body)]);
     let mut wanted = request("mill", "3.9.1");
@@ -159,7 +159,7 @@ async fn a_file_with_upstreams_name_has_to_have_upstreams_checksum() {
 }
 
 #[tokio::test]
-async fn two_at_once_fetch_it_once() {
+async fn concurrent_resolves_download_once() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/k.tgz", Page::new(&body[..]));
     let mut wanted = request("mill", "3.9.1");
@@ -172,7 +172,7 @@ async fn two_at_once_fetch_it_once() {
 }
 
 #[tokio::test]
-async fn a_cache_that_was_moved_holds_what_it_held() {
+async fn moved_cache_stays_valid() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/k.tgz", Page::new(&body[..]));
     let mut wanted = request("mill", "3.9.1");
@@ -186,7 +186,7 @@ async fn a_cache_that_was_moved_holds_what_it_held() {
 }
 
 #[tokio::test]
-async fn a_copied_cache_is_checked_once_instead_of_fetched_again() {
+async fn copied_cache_is_rehashed_instead_of_downloaded() {
     let (server, bench, body) = (Server::start(), Bench::new(), release());
     let url = server.put("/k.tgz", Page::new(&body[..]));
     let mut wanted = request("mill", "3.9.1");
@@ -205,23 +205,23 @@ async fn a_copied_cache_is_checked_once_instead_of_fetched_again() {
         file.unwrap().set_modified(time).unwrap();
     };
     touch(1_000_000);
-    let shelf = PackageCache::new(&copy);
+    let cache = PackageCache::new(&copy);
     assert_eq!(
-        shelf.find_cached(&wanted),
+        cache.find_cached(&wanted),
         None,
         "no big file is read for it"
     );
     let quiet = |_| {};
-    let after = shelf.resolve(&wanted, &quiet).await.unwrap();
+    let after = cache.resolve(&wanted, &quiet).await.unwrap();
     assert_eq!((&after.sha256, &after.path), (&before.sha256, &package));
-    assert_eq!(shelf.find_cached(&wanted), Some(after), "known from now on");
+    assert_eq!(cache.find_cached(&wanted), Some(after), "known from now on");
     assert_eq!(server.log.lock().unwrap().len(), 1, "fetched once");
 
     let mut damaged = std::fs::read(&package).unwrap();
     damaged[1000] ^= 1;
     std::fs::write(&package, damaged).unwrap();
     touch(2_000_000);
-    let mended = shelf.resolve(&wanted, &quiet).await.unwrap();
+    let mended = cache.resolve(&wanted, &quiet).await.unwrap();
     assert_eq!(mended.sha256, before.sha256);
     assert_eq!(server.log.lock().unwrap().len(), 2, "fetched anew");
 }

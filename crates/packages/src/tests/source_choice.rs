@@ -1,8 +1,8 @@
-//! Which of several sources gives the package, and packages made of several archives.
+//! Tests of the choice between sources, and of packages assembled from several archives.
 
-use super::support::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 use super::super::*;
 use super::made::{locked, mvn};
+use super::support::{Bench, Page, Server, archive, gzip, release, request, sums, tar};
 
 const WORKING_MAVEN: &str = "mkdir jars; printf x >jars/a-1.jar";
 
@@ -24,7 +24,7 @@ fn bench_without_maven() -> Bench {
 }
 
 #[tokio::test]
-async fn the_locked_source_is_taken_as_soon_as_its_tool_is_there() {
+async fn locked_source_is_preferred_once_its_tool_is_installed() {
     let mut bench = bench_without_maven();
     let wanted = jars_or_archive(&Server::start(), "");
     assert!(matches!(
@@ -55,7 +55,7 @@ async fn the_locked_source_is_taken_as_soon_as_its_tool_is_there() {
 }
 
 #[tokio::test]
-async fn the_package_of_the_cluster_wins_over_the_order_of_the_sources() {
+async fn package_in_use_overrides_source_order() {
     let sha256 = sums(&release()).sha256;
     for checksums in [String::new(), format!("{sha256}  mill.tgz")] {
         let mut bench = Bench::new();
@@ -68,14 +68,14 @@ async fn the_package_of_the_cluster_wins_over_the_order_of_the_sources() {
         assert_eq!(same.sha256, sha256);
         assert_eq!(bench.package_cache.find_cached(&wanted), Some(same));
 
-        // No source has this one.
+        // No source provides the package with this checksum.
         wanted.in_use = vec!["0".repeat(12)];
         assert_eq!(bench.resolve(&wanted).await.unwrap(), jars);
     }
 }
 
 #[tokio::test]
-async fn a_pinned_archive_is_not_believed_by_the_sum_file_of_its_server() {
+async fn pinned_checksum_overrides_published_checksum() {
     let server = Server::start();
     let published = format!("{}  mill.tgz", sums(&release()).sha512);
     let source = PackageSource::Archive {
@@ -127,7 +127,7 @@ fn two_parts(server: &Server, take: &str) -> PackageRequest {
 }
 
 #[tokio::test]
-async fn files_of_several_archives_make_the_same_package_on_any_machine() {
+async fn package_from_several_archives_is_reproducible() {
     let wanted = two_parts(&Server::start(), "jars/*.jar");
     let bench = Bench::new();
     let got = bench.resolve(&wanted).await.unwrap();
@@ -135,7 +135,7 @@ async fn files_of_several_archives_make_the_same_package_on_any_machine() {
     let names: Vec<_> = files.keys().map(String::as_str).collect();
     assert_eq!(names, ["bin/mill", "lib/a.jar", "lib/b.jar"]);
 
-    // The user's copy saves its download, and is completed like one.
+    // The user's copy of the main archive replaces its download; the other parts are still added.
     let server = Server::start();
     let wanted = two_parts(&server, "jars/*.jar");
     server.put("/mill-1-bin.tgz", Page::new("damaged"));
@@ -144,7 +144,7 @@ async fn files_of_several_archives_make_the_same_package_on_any_machine() {
 }
 
 #[tokio::test]
-async fn an_archive_without_the_wanted_files_is_refused() {
+async fn archive_without_matching_files_is_rejected() {
     let wanted = two_parts(&Server::start(), "lib/*.jar");
     let error = Bench::new().resolve(&wanted).await.unwrap_err().to_string();
     assert!(

@@ -1,4 +1,4 @@
-//! What the tests share: small archives, requests, and an HTTP server that can misbehave.
+//! Shared test helpers: small archives, requests, and an HTTP server that can misbehave.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use flate2::{Compression, write::GzEncoder};
 
-use super::checksums::FileChecksums;
-use super::{
+use crate::checksums::FileChecksums;
+use crate::{
     CpuArchitecture, PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest,
     PackageSource,
 };
@@ -56,7 +56,7 @@ pub(crate) fn archive(url: String, sha512: Option<String>) -> PackageSource {
     }
 }
 
-/// An archive as upstream makes them, with content that gzip can't make small.
+/// Returns an archive with a typical upstream layout and incompressible content.
 pub(crate) fn release() -> Vec<u8> {
     let mut noise = vec![0; 600_000];
     fastrand::Rng::with_seed(1).fill(&mut noise);
@@ -80,18 +80,18 @@ pub(crate) fn sums(bytes: &[u8]) -> FileChecksums {
 pub(crate) struct Bench {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) package_cache: PackageCache,
-    pub(crate) told: Mutex<Vec<PackageProgress>>,
+    pub(crate) progress_events: Mutex<Vec<PackageProgress>>,
 }
 
 impl Bench {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let mut shelf = PackageCache::new(dir.path().join("cache"));
-        shelf.net.patience = Duration::ZERO;
+        let mut cache = PackageCache::new(dir.path().join("cache"));
+        cache.net.outage_timeout = Duration::ZERO;
         Self {
             dir,
-            package_cache: shelf,
-            told: Mutex::default(),
+            package_cache: cache,
+            progress_events: Mutex::default(),
         }
     }
 
@@ -117,11 +117,12 @@ impl Bench {
         &self,
         package_request: &PackageRequest,
     ) -> Result<PackageArchive, PackageError> {
-        let listener = |progress| self.told.lock().unwrap().push(progress);
+        let listener = |progress| self.progress_events.lock().unwrap().push(progress);
         self.package_cache.resolve(package_request, &listener).await
     }
 
-    /// Returns the names in the cache's folder, without lock files and the `stamps` folder of cached checksums.
+    /// Returns the names in the cache's directory, except lock files and the `stamps` directory of
+    /// cached checksums.
     pub(crate) fn kept(&self) -> Vec<String> {
         let entries = std::fs::read_dir(self.dir.path().join("cache"))
             .into_iter()
@@ -133,14 +134,14 @@ impl Bench {
     }
 }
 
-/// How the server treats one path.
+/// The test server's response for one path.
 #[derive(Clone)]
 pub(crate) struct Page {
     pub(crate) body: Vec<u8>,
     pub(crate) tag: &'static str,
     pub(crate) kind: &'static str,
     pub(crate) status: u16,
-    /// Hang up after so many bytes of each answer.
+    /// Closes the connection after this many bytes of each response body.
     pub(crate) cut: Option<usize>,
 }
 
@@ -163,7 +164,7 @@ type Pages = Arc<Mutex<Vec<(String, Page)>>>;
 pub(crate) struct Server {
     pub(crate) root: String,
     pages: Pages,
-    /// `path first-byte bytes-sent` of each answer.
+    /// The (path, first byte, bytes sent) of each response.
     pub(crate) log: Arc<Mutex<Vec<(String, usize, usize)>>>,
 }
 
@@ -172,9 +173,9 @@ impl Server {
         Self::start_with_outage(Duration::ZERO)
     }
 
-    /// Starts a server that refuses all connections for this long after its first answer.
+    /// Starts a server that refuses all connections for `outage` after its first response.
     pub(crate) fn start_with_outage(mut outage: Duration) -> Self {
-        // Nobody else takes the port of this address while it is closed.
+        // Use a separate loopback address, so that nothing else takes the port during the outage.
         let address = if outage.is_zero() {
             "127.0.0.1:0"
         } else {
@@ -190,8 +191,8 @@ impl Server {
         let (pages, log) = (server.pages.clone(), server.log.clone());
         std::thread::spawn(move || {
             while let Ok((stream, _)) = listener.accept() {
-                let answered = answer(stream, &pages);
-                log.lock().unwrap().extend(answered);
+                let log_entry = respond(stream, &pages);
+                log.lock().unwrap().extend(log_entry);
 
                 if !outage.is_zero() {
                     let address = listener.local_addr().unwrap();
@@ -212,7 +213,7 @@ impl Server {
     }
 }
 
-fn answer(mut stream: TcpStream, pages: &Pages) -> Option<(String, usize, usize)> {
+fn respond(mut stream: TcpStream, pages: &Pages) -> Option<(String, usize, usize)> {
     let mut head = Vec::new();
     for line in BufReader::new(stream.try_clone().ok()?).lines() {
         let line = line.ok()?;

@@ -1,10 +1,10 @@
 //! Writes the lock file of an app's Python requirements.
 //!
 //! 1. uv resolves for all platforms at once, so a package can have one version for each Python.
-//! 2. Each package must have a wheel for each platform that needs it. One that has only source
-//!    code is built, and kept in the app's folder `wheels` if it is pure Python.
-//! 3. All requirements that are at fault are reported together. uv stops at the first, so after a
-//!    failure each is tried alone.
+//! 2. Each package must have a wheel for each platform that needs it. A source-only package is
+//!    built, and stored in the app's `wheels` directory if it is pure Python.
+//! 3. All faulty requirements are reported together. uv stops at the first, so after a failure each
+//!    requirement is resolved separately.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,7 @@ use tracing::debug;
 
 use sdtd_model::digest::to_hex;
 
-use super::uv::{PackageFile, ResolvedPackage, Uv};
+use super::uv::{PackageFile, ResolveError, ResolvedPackage, Uv};
 use super::{HostPlatform, logical_lines};
 use crate::PackageError;
 use crate::pip::run_pip;
@@ -25,7 +25,7 @@ use crate::pip::run_pip;
 /// The folder beside the requirements that has the user's own wheels, and those built here.
 const WHEELS_FOLDER: &str = "wheels";
 
-/// Compiled packages that tutorials name, each with one that does the same and has wheels.
+/// Compiled packages that are common in tutorials, each with an alternative that has wheels.
 const SUBSTITUTES: [(&str, &str); 3] = [
     ("psycopg2", "psycopg2-binary"),
     ("mysqlclient", "PyMySQL"),
@@ -37,7 +37,7 @@ const SUBSTITUTES: [(&str, &str); 3] = [
 pub struct LockedRequirements {
     /// One requirement of pip for each package, with line breaks between its hashes.
     pub entries: Vec<String>,
-    /// The platforms that it is for: those asked for, if the project's `requires-python` allows.
+    /// The requested platforms that the project's `requires-python` allows.
     pub platforms: Vec<HostPlatform>,
     /// The wheels that were added to the folder `wheels`.
     pub added_wheels: Vec<PathBuf>,
@@ -55,9 +55,9 @@ pub struct RequirementFault {
 /// Why requirements could not be locked.
 #[derive(Debug)]
 pub enum LockError {
-    /// These requirements are at fault; there is at least one.
+    /// These requirements can't be installed; the list is never empty.
     Requirements(Vec<RequirementFault>),
-    /// A file or a tool of this machine is.
+    /// A local file or tool has failed.
     Machine(PackageError),
 }
 
@@ -76,7 +76,7 @@ struct Project {
 }
 
 /// Resolves a `requirements.txt`, `pyproject.toml` or `uv.lock` for these platforms. `tools` is the
-/// folder in which uv is kept.
+/// directory into which uv is installed.
 ///
 /// It runs the build scripts of requirements that have no wheel, as `pip install` does.
 ///
@@ -92,12 +92,13 @@ pub async fn lock_requirements(
     let folder = file.parent().unwrap_or(&file);
     let is_project = file.ends_with("pyproject.toml") || file.ends_with("uv.lock");
     let uv_lock = find_uv_lock(folder).filter(|_| is_project);
-    let project = match is_project {
-        true => read_project(&folder.join("pyproject.toml"), uv_lock.as_deref())?,
-        false => Project {
+    let project = if is_project {
+        read_project(&folder.join("pyproject.toml"), uv_lock.as_deref())?
+    } else {
+        Project {
             dependencies: logical_lines(&read_text(&file)?),
             requires_python: None,
-        },
+        }
     };
 
     let mut locker = Locker {
@@ -109,21 +110,27 @@ pub async fn lock_requirements(
         },
         faults: Vec::new(),
     };
-    let resolved = match uv_lock.is_some() {
-        true => locker.export_lock().await,
-        false => locker.compile(&file.to_string_lossy(), "").await,
+    let resolved = if uv_lock.is_some() {
+        locker.export_lock().await
+    } else {
+        locker.compile(&file.to_string_lossy(), "").await
     };
     let packages = match resolved {
         Ok(packages) => packages,
-        Err(reason) => locker.set_aside_faulty(&project.dependencies, reason).await,
+        Err(reason) => {
+            locker
+                .isolate_faulty_requirements(&project.dependencies, reason)
+                .await
+        }
     };
 
     for package in &packages {
         locker.lock_package(package).await?;
     }
-    match locker.faults.is_empty() {
-        true => Ok(locker.locked),
-        false => Err(LockError::Requirements(locker.faults)),
+    if locker.faults.is_empty() {
+        Ok(locker.locked)
+    } else {
+        Err(LockError::Requirements(locker.faults))
     }
 }
 
@@ -135,8 +142,8 @@ struct Locker<'a> {
 }
 
 impl Locker<'_> {
-    /// Takes the versions of `uv.lock` as they are.
-    async fn export_lock(&self) -> Result<Vec<ResolvedPackage>, String> {
+    /// Exports the versions in `uv.lock` without resolving them again.
+    async fn export_lock(&self) -> Result<Vec<ResolvedPackage>, ResolveError> {
         let arguments = [
             "export",
             "--frozen",
@@ -147,7 +154,7 @@ impl Locker<'_> {
     }
 
     /// Resolves a file; `-` stands for `input`.
-    async fn compile(&self, file: &str, input: &str) -> Result<Vec<ResolvedPackage>, String> {
+    async fn compile(&self, file: &str, input: &str) -> Result<Vec<ResolvedPackage>, ResolveError> {
         let oldest = self.locked.platforms.iter().map(HostPlatform::python_minor);
         let mut arguments = Vec::from(["pip", "compile", "--universal", file].map(str::to_owned));
         arguments.push(format!("--python-version=3.{}", oldest.min().unwrap_or(0)));
@@ -157,9 +164,13 @@ impl Locker<'_> {
         self.uv.resolve(&arguments, input).await
     }
 
-    /// Notes each requirement that fails alone, and resolves the others. `reason` is why they
-    /// failed together.
-    async fn set_aside_faulty(&mut self, lines: &[String], reason: String) -> Vec<ResolvedPackage> {
+    /// Records a fault for each requirement that fails on its own, and resolves the others.
+    /// `reason` is why they failed together.
+    async fn isolate_faulty_requirements(
+        &mut self,
+        lines: &[String],
+        reason: ResolveError,
+    ) -> Vec<ResolvedPackage> {
         let (options, requirements): (Vec<&str>, Vec<&str>) = lines
             .iter()
             .map(String::as_str)
@@ -170,21 +181,25 @@ impl Locker<'_> {
         for line in requirements {
             match self.compile("-", &format!("{options}\n{line}")).await {
                 Ok(_) => good += &format!("\n{line}"),
-                Err(reason) => self.faults.push(unresolved_fault(Some(line), &reason)),
+                Err(reason) => self
+                    .faults
+                    .push(unresolved_fault(Some(line), &reason.to_string())),
             }
         }
 
-        let rest = match self.faults.is_empty() {
-            true => Err(reason),
-            false => self.compile("-", &good).await,
+        let rest = if self.faults.is_empty() {
+            Err(reason)
+        } else {
+            self.compile("-", &good).await
         };
         rest.unwrap_or_else(|reason| {
-            self.faults.push(unresolved_fault(None, &reason));
+            self.faults
+                .push(unresolved_fault(None, &reason.to_string()));
             Vec::new()
         })
     }
 
-    /// Adds a package's entry, or its fault. One that no platform needs is left out.
+    /// Adds a package's lock entry, or records its fault. Skips a package that no platform needs.
     async fn lock_package(&mut self, package: &ResolvedPackage) -> Result<(), PackageError> {
         let mut needing = Vec::new();
         for platform in &self.locked.platforms {
@@ -225,7 +240,7 @@ impl Locker<'_> {
         {
             entry += &format!(" ; {marker}");
         }
-        // With the wheels for other versions of Python, the lock outlives an upgrade of the hosts.
+        // Include the wheels for other Python versions, so that the lock survives a host upgrade.
         for wheel in wheels {
             if needing.iter().any(|p| p.has_machine_for(wheel.file_name())) {
                 entry += &format!(" \\\n    --hash=sha256:{}", self.hash_of(wheel)?);
@@ -235,8 +250,8 @@ impl Locker<'_> {
         Ok(())
     }
 
-    /// Has pip build or fetch a package's wheel, and keeps it in the app's folder. Returns `None`
-    /// after it has noted a fault.
+    /// Runs pip to build or fetch a package's wheel, and stores it in the app's folder. Returns
+    /// `None` after recording a fault.
     async fn make_wheel(
         &mut self,
         package: &ResolvedPackage,
@@ -263,7 +278,7 @@ impl Locker<'_> {
         let built = files.find_map(Result::ok).map(|entry| entry.path());
         let built = built.unwrap_or_default();
         let name = built.file_name().unwrap_or_default().to_string_lossy();
-        // What is compiled here needs this machine's libraries, whatever its tags say.
+        // A wheel compiled here depends on this machine's libraries, whatever its tags say.
         if !name.ends_with("-any.whl") && !source.ends_with(".whl") {
             let fault = missing_wheel_fault(package, needing, &self.locked.platforms);
             self.faults.push(fault);
@@ -284,7 +299,7 @@ impl Locker<'_> {
         }))
     }
 
-    /// Returns the SHA-256 that the index gives for a wheel, or that of a local one.
+    /// Returns a wheel's SHA-256: from the index if given, else computed from the local file.
     fn hash_of(&self, wheel: &PackageFile) -> Result<String, PackageError> {
         if let Some(hash) = wheel.hashes.get("sha256") {
             return Ok(hash.clone());
@@ -297,14 +312,14 @@ impl Locker<'_> {
     }
 }
 
-/// Whether no index has a wheel of a package for Python 3. One with wheels for other platforms only
-/// is compiled, so a build here would not help.
+/// Whether a package has no Python 3 wheel at all. A package with wheels only for other platforms
+/// has compiled code, so building it here would not help.
 fn has_only_source(package: &ResolvedPackage) -> bool {
     let mut wheels = package.wheels.iter();
     wheels.all(|wheel| wheel.file_name().ends_with("-py2-none-any.whl"))
 }
 
-/// Returns the argument by which pip finds exactly what uv has chosen.
+/// Returns the pip argument that selects exactly the source that uv has resolved.
 fn source_of(package: &ResolvedPackage, folder: &Path) -> String {
     if let Some(repository) = &package.vcs {
         let inside = repository.subdirectory.as_ref();
@@ -348,13 +363,19 @@ fn missing_wheel_fault(
     lacking: &[HostPlatform],
     all: &[HostPlatform],
 ) -> RequirementFault {
-    let pythons = BTreeSet::from_iter(lacking.iter().map(|p| p.python_version.clone()));
-    let machines = BTreeSet::from_iter(lacking.iter().map(|p| p.arch.to_string()));
+    let pythons = lacking
+        .iter()
+        .map(|p| p.python_version.clone())
+        .collect::<BTreeSet<_>>();
+    let machines = lacking
+        .iter()
+        .map(|p| p.arch.to_string())
+        .collect::<BTreeSet<_>>();
     let cause = format!(
         "{} is compiled, and has no wheel for Python {} on {}",
         describe_package(package),
-        Vec::from_iter(pythons).join(" or "),
-        Vec::from_iter(machines).join(" or ")
+        pythons.into_iter().collect::<Vec<_>>().join(" or "),
+        machines.into_iter().collect::<Vec<_>>().join(" or ")
     );
 
     let substitute = SUBSTITUTES.iter().find(|(name, _)| *name == package.name);
@@ -400,7 +421,7 @@ fn find_uv_lock(folder: &Path) -> Option<PathBuf> {
         .find(|lock| lock.exists())
 }
 
-/// A file that is no valid TOML counts as empty: uv reports it, with the line.
+/// Reads `pyproject.toml`. Invalid TOML counts as empty, since uv reports it with a line number.
 fn read_project(file: &Path, uv_lock: Option<&Path>) -> Result<Project, PackageError> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
@@ -412,7 +433,7 @@ fn read_project(file: &Path, uv_lock: Option<&Path>) -> Result<Project, PackageE
     let tables = tables.inspect_err(|error| debug!(%error, "could not read pyproject.toml"));
     let mut project = tables.unwrap_or_default().project;
 
-    // The lock has it for the whole workspace, whose root may be no project.
+    // `uv.lock` has `requires-python` for the whole workspace, whose root may not be a project.
     if let Some(lock) = uv_lock
         && let Ok(locked) = toml::from_str::<Project>(&read_text(lock)?)
     {

@@ -1,7 +1,7 @@
 //! Python requirements for hosts: resolved into a lock file by `uv`, and installed from it by the
 //! operator's own `pip`.
 //!
-//! 1. Markers and tags are decided for the hosts, never for this machine (`platform.rs`).
+//! 1. Markers and tags are evaluated for the hosts, never for this machine (`platform.rs`).
 //! 2. A deploy installs only wheels, so it runs no code of a requirement here.
 //! 3. A requirement without a wheel is built once, while it is locked, and kept as a file of the
 //!    app (`lock.rs`).
@@ -17,8 +17,8 @@ use std::path::Path;
 use super::pip::run_pip;
 use super::{CpuArchitecture, PackageError, WheelSet};
 
-pub use lock::{LockError, LockedRequirements, RequirementFault, lock_requirements};
-pub use platform::{HostPlatform, USUAL_PYTHON};
+pub use lock::{LockError, lock_requirements};
+pub use platform::{DEFAULT_PYTHON, HostPlatform};
 
 /// Installs the wheels of a lock file below `tree`; fails if one is missing or has another hash.
 /// The lock file is written beside `tree`.
@@ -53,8 +53,8 @@ pub(crate) async fn install_wheels(
     }
     run_pip(&[download, common.clone()].concat(), Path::new(".")).await?;
 
-    // `download` has compared `Requires-Python` with the hosts' version. `install` would compare it
-    // with this machine's.
+    // `download` has checked `Requires-Python` against the hosts' version. `install` would check it
+    // against this machine's.
     let options = [
         "install",
         "--ignore-requires-python",
@@ -70,8 +70,8 @@ pub(crate) async fn install_wheels(
     use_hosts_interpreter(&scripts).map_err(PackageError::io(&scripts))
 }
 
-/// Returns the lines of a lock file whose markers hold on a platform, without these markers: pip
-/// would decide them for its own Python.
+/// Returns the lock file's lines whose markers hold on a platform. The markers are removed, since
+/// pip would evaluate them for its own Python.
 fn requirements_for_platform(lock: &str, platform: &HostPlatform) -> Result<String, String> {
     let mut kept = String::new();
     for line in logical_lines(lock) {
@@ -113,11 +113,11 @@ fn logical_lines(text: &str) -> Vec<String> {
     lines
 }
 
-/// pip writes this machine's Python into the `#!` line of each script, which hosts don't have.
+/// Rewrites each script's shebang: pip writes this machine's Python path, which hosts don't have.
 fn use_hosts_interpreter(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let path = entry?.path();
-        // A file that is no text is no script.
+        // A binary file is not a script; treat it as empty.
         let text = fs::read_to_string(&path).unwrap_or_default();
         if let Some((first_line, rest)) = text.split_once('\n')
             && first_line.starts_with("#!")
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn markers_are_decided_for_the_hosts() {
+    fn markers_are_evaluated_for_the_host_platform() {
         let lock = "# a comment; no marker\n\
             a==1 --hash=sha256:aa\n\
             b==1 ; python_full_version < '3.11.3' \\\n    --hash=sha256:aa\n    # via a\n\
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn scripts_get_the_interpreter_of_the_hosts() {
+    fn script_shebangs_are_rewritten_for_hosts() {
         let folder = tempfile::tempdir().unwrap();
         let (script, other) = (folder.path().join("a"), folder.path().join("b"));
         fs::write(&script, "#!/home/me/venv/bin/python3.12\nmain()\n").unwrap();

@@ -1,20 +1,20 @@
-//! The Python of a kind of host: which markers hold there (PEP 508), and which wheels fit it
-//! (PEP 425).
+//! A host's Python platform: which environment markers hold on it (PEP 508), and which wheels are
+//! compatible with it (PEP 425).
 
 use pep508_rs::pep440_rs::{Version, VersionSpecifiers};
 use pep508_rs::{MarkerEnvironment, MarkerEnvironmentBuilder, MarkerTree};
 
 use crate::CpuArchitecture;
 
-/// The version of Python that is assumed if no host says another one: that of Debian 13.
-pub const USUAL_PYTHON: &str = "3.13";
+/// The Python version that is assumed unless a host reports another: that of Debian 13.
+pub const DEFAULT_PYTHON: &str = "3.13";
 
 /// The minor version of the oldest glibc 2 on supported hosts, that of Debian 11. Wheels must not
 /// need a newer one.
-const OLDEST_GLIBC: u32 = 31;
+const MIN_GLIBC_MINOR: u32 = 31;
 
-/// The patches of Python in Debian 11 to 13, and in Ubuntu 22.04 and 24.04. A release stays on its
-/// patch, and markers do ask for it: `redis` needs a further package before 3.11.3.
+/// The Python patch versions of Debian 11 to 13, and of Ubuntu 22.04 and 24.04. A release stays on
+/// its patch, and markers can depend on it: `redis` needs an extra package before 3.11.3.
 const DISTRIBUTION_PATCHES: [&str; 5] = ["3.9.2", "3.10.12", "3.11.2", "3.12.3", "3.13.5"];
 
 /// The architecture and the version of Python of the hosts that a package is for.
@@ -28,7 +28,7 @@ pub struct HostPlatform {
 
 impl From<CpuArchitecture> for HostPlatform {
     fn from(arch: CpuArchitecture) -> Self {
-        let python_version = USUAL_PYTHON.to_owned();
+        let python_version = DEFAULT_PYTHON.to_owned();
         Self {
             arch,
             python_version,
@@ -72,7 +72,7 @@ impl HostPlatform {
         Ok(tree.evaluate(&environment.map_err(|error| error.to_string())?, &[]))
     }
 
-    /// Whether its Python is one of these versions, such as `>=3.12`.
+    /// Whether the platform's Python version matches `versions`, such as `>=3.12`.
     pub(super) fn has_python_in(&self, versions: &VersionSpecifiers) -> bool {
         let own = self.full_version().parse::<Version>();
         own.is_ok_and(|own| versions.contains(&own))
@@ -89,7 +89,7 @@ impl HostPlatform {
         self.has_machine_for(file_name) && pairs.any(|(python, abi)| self.has_python(python, abi))
     }
 
-    /// Whether the wheel with this file name is for its architecture, with any version of Python.
+    /// Whether the wheel with this file name is for the platform's architecture, with any Python.
     pub(super) fn has_machine_for(&self, file_name: &str) -> bool {
         let own = self.platform_tags();
         wheel_tags(file_name).is_some_and(|[_, _, platforms]| {
@@ -98,7 +98,7 @@ impl HostPlatform {
         })
     }
 
-    /// Returns the minor version of its Python: 11 for `3.11`.
+    /// Returns the minor version of the platform's Python: 11 for `3.11`.
     pub(super) fn python_minor(&self) -> u32 {
         let minor = self.python_version.strip_prefix("3.");
         minor.and_then(|minor| minor.parse().ok()).unwrap_or(0)
@@ -133,7 +133,7 @@ impl HostPlatform {
     /// Lists the tags of PEP 600 and their older names, the most recent first.
     fn platform_tags(&self) -> Vec<String> {
         let machine = self.machine();
-        let recent = (5..=OLDEST_GLIBC).rev();
+        let recent = (5..=MIN_GLIBC_MINOR).rev();
         let recent = recent.map(|minor| format!("manylinux_2_{minor}"));
         let older = ["manylinux2014", "manylinux2010", "manylinux1", "linux"].map(str::to_owned);
         let systems = recent.chain(older);
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wheels_fit_by_their_tags() {
+    fn wheel_compatibility_follows_its_tags() {
         let platform = HostPlatform::from(CpuArchitecture::Aarch64);
         for (tags, fits) in [
             ("py2.py3-none-any", true),

@@ -1,6 +1,6 @@
-//! Runs `uv`, and reads what it has resolved, which is a `pylock.toml` (PEP 751).
+//! Runs `uv`, and parses its resolution, a `pylock.toml` (PEP 751).
 //!
-//! pip installs one locked version of it into the cache, so that nobody has to have it, and its
+//! pip installs a pinned version of uv into the cache, so that users need not install it, and its
 //! output is always the same.
 
 use std::collections::BTreeMap;
@@ -24,9 +24,9 @@ const UV_LOCK: &str = include_str!("uv.txt");
 #[derive(Debug, Deserialize)]
 pub(super) struct ResolvedPackage {
     pub name: String,
-    /// Missing for a folder.
+    /// The resolved version; `None` for a local directory.
     pub version: Option<String>,
-    /// Where it is needed; everywhere without one.
+    /// The environment marker under which the package is needed; `None` if it always is.
     pub marker: Option<String>,
     #[serde(default)]
     pub wheels: Vec<PackageFile>,
@@ -73,12 +73,26 @@ struct Resolution {
 pub(super) struct Uv {
     program: PathBuf,
     folder: PathBuf,
-    /// The index that pip is set up for. uv does not read pip's settings.
+    /// The index that pip is configured to use. uv does not read pip's configuration.
     index: Option<String>,
 }
 
+/// Why uv did not resolve the requirements.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ResolveError {
+    #[error("uv can't be run: {0}")]
+    Spawn(#[source] std::io::Error),
+    #[error("uv: {0}")]
+    Wait(#[source] std::io::Error),
+    /// A summary of uv's standard error.
+    #[error("{0}")]
+    Unresolved(String),
+    #[error("uv's answer can't be read: {0}")]
+    Output(#[from] toml::de::Error),
+}
+
 impl Uv {
-    /// Installs uv below `tools`, unless it is there.
+    /// Installs uv under `tools`, unless it is already installed.
     pub(super) async fn install(tools: &Path, folder: &Path) -> Result<Self, PackageError> {
         let home = tools.join(format!("uv-{}", &sha256_hex(UV_LOCK)[..12]));
         if !home.exists() {
@@ -94,7 +108,7 @@ impl Uv {
             ];
             run_pip(&arguments.map(str::to_owned), work.path()).await?;
 
-            // Another run may have been faster.
+            // The rename may fail because a concurrent run has already installed uv.
             let renamed = fs::rename(work.path().join("installed"), &home);
             if !home.exists() {
                 renamed.map_err(PackageError::io(&home))?;
@@ -108,12 +122,12 @@ impl Uv {
         })
     }
 
-    /// Runs a command that resolves, with `input` as its standard input. The error is uv's reason.
+    /// Runs a resolving uv command with `input` on stdin. The error is a summary of uv's message.
     pub(super) async fn resolve(
         &self,
         arguments: &[String],
         input: &str,
-    ) -> Result<Vec<ResolvedPackage>, String> {
+    ) -> Result<Vec<ResolvedPackage>, ResolveError> {
         debug!(?arguments, "running uv");
         let mut command = Command::new(&self.program);
         command
@@ -129,24 +143,21 @@ impl Uv {
             command.env("UV_DEFAULT_INDEX", index);
         }
 
-        let mut child = command
-            .spawn()
-            .map_err(|error| format!("uv can't be run: {error}"))?;
+        let mut child = command.spawn().map_err(ResolveError::Spawn)?;
         if let Some(mut stdin) = child.stdin.take()
             && let Err(error) = stdin.write_all(input.as_bytes()).await
         {
             debug!(%error, "uv did not read its input");
         }
         let output = child.wait_with_output().await;
-        let output = output.map_err(|error| format!("uv: {error}"))?;
+        let output = output.map_err(ResolveError::Wait)?;
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             debug!(status = %output.status, ?errors, "uv failed");
-            return Err(summarize_errors(&errors));
+            return Err(ResolveError::Unresolved(summarize_errors(&errors)));
         }
 
-        let resolution: Resolution = toml::from_slice(&output.stdout)
-            .map_err(|error| format!("uv's answer can't be read: {error}"))?;
+        let resolution: Resolution = toml::from_slice(&output.stdout)?;
         Ok(resolution.packages)
     }
 }
@@ -169,12 +180,12 @@ async fn index_of_pip() -> Option<String> {
     Some(index.trim_matches('\'').to_owned())
 }
 
-/// Returns the first paragraph of uv's error as one line. What follows are hints about uv's own
-/// options, or the output of a build.
+/// Returns the first paragraph of uv's error as one line. The rest is hints about uv's own options,
+/// or build output.
 fn summarize_errors(errors: &str) -> String {
     let lines = errors.lines().skip_while(|line| !line.starts_with("error"));
     let lines = lines.map(str::trim).take_while(|line| !line.is_empty());
-    let paragraph = Vec::from_iter(lines).join(" ");
+    let paragraph = lines.collect::<Vec<_>>().join(" ");
     match paragraph.split_once(" cause: ") {
         Some((error, cause)) if error.contains("No solution found") => cause.to_owned(),
         _ if paragraph.is_empty() => errors.trim().to_owned(),

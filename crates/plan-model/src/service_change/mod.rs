@@ -1,9 +1,9 @@
 //! Changes that drivers make in running services: topics, replicas, voters, feature levels,
 //! settings and leaders.
 //!
-//! A change is complete by itself, so that it can be shown, saved, repeated and continued. The
-//! planner creates some changes and drivers propose the others; the driver that a
-//! [`ResourceChange`](crate::ResourceChange) names makes them. Hosts keep the changes of an
+//! A change is self-contained, so that it can be shown, saved, retried and resumed. The planner
+//! creates some changes and drivers propose the others; the driver that a
+//! [`ResourceChange`](crate::ResourceChange) names applies them. Hosts keep the changes of an
 //! unfinished move as JSON: if that format changes, `earlier_format.rs` has to read the old one.
 
 pub(crate) mod earlier_format;
@@ -21,7 +21,6 @@ use sdtd_model::security::LoginPermissions;
 
 pub use replica_change::{
     MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, ThrottledReplicas,
-    format_partition_count,
 };
 pub use topic_change::{TopicChange, TopicSpec};
 
@@ -33,13 +32,13 @@ pub enum ServiceChange {
     Topic(TopicChange),
     /// Gives a login its password from the secrets, and exactly these permissions.
     Login(LoginName, LoginPermissions),
-    /// Gives the certificates of a service that watches the cluster exactly this access.
+    /// Grants the certificates of a monitoring service exactly this access.
     Monitor(ServiceName, MonitorAccess),
     /// Moves replicas of partitions, or changes settings that belong to such moves.
     Replicas(ReplicaChange),
     /// Elects leaders of partitions.
     LeaderElection(LeaderElection),
-    /// Gives a member its vote in a quorum, or takes it.
+    /// Adds a member to a quorum's voters, or removes it.
     Voter(VoterChange),
     /// Raises the service's features to these levels, by name.
     FeatureLevels(BTreeMap<String, i16>),
@@ -49,8 +48,7 @@ pub enum ServiceChange {
     ClusterSetting(ClusterSettingChange),
 }
 
-/// What a service that watches the cluster may read: only metadata, or messages too. It may change
-/// nothing.
+/// What a monitoring service may read: only metadata, or messages too. It has no write access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MonitorAccess {
@@ -78,9 +76,9 @@ pub enum LeaderElection {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VoterChange {
-    /// The member gets its vote, or a new address in the list of voters.
+    /// Adds the member to the voters, or updates its address in the voter list.
     Add(InstanceId),
-    /// The member gives up its vote.
+    /// Removes the member from the voters.
     Remove(InstanceId),
 }
 
@@ -91,12 +89,13 @@ pub struct DynamicConfig {
     pub member: InstanceId,
     /// The keys that the running instance accepts without a restart.
     pub keys: Vec<DynamicKey>,
-    /// The values in its new files, by key.
+    /// The values in the instance's new config files, by key.
     pub wanted: BTreeMap<String, String>,
-    /// The values in its present files, by key. If the running instance has such a value, sdtd set
-    /// it.
+    /// The values in the instance's current config files, by key. A running value that equals one
+    /// of these was set by sdtd.
     pub before: BTreeMap<String, String>,
-    /// The keys that the inventory sets. For any other key, a value that somebody else set is left alone.
+    /// The keys that the inventory sets. For any other key, a value that was set outside sdtd is
+    /// left alone.
     pub set_by_inventory: BTreeSet<String>,
 }
 
@@ -105,9 +104,9 @@ pub struct DynamicConfig {
 pub struct ClusterSettingChange {
     /// The setting.
     pub key: String,
-    /// Its present value.
+    /// The setting's current value.
     pub from: String,
-    /// Its wanted value.
+    /// The setting's desired value.
     pub to: String,
 }
 

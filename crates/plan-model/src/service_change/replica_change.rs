@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::text_for_people::{count_noun, join_first};
 use sdtd_model::units::format_rough_bytes;
 
-/// The number of partitions that are named in one line.
-const NAMED: usize = 3;
+/// The maximum number of partitions that are listed by name in one line.
+const MAX_LISTED_PARTITIONS: usize = 3;
 
-/// A step of a move of replicas, or of what belongs to one.
+/// One step of a partition reassignment, or a related change such as a throttle.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReplicaChange {
@@ -30,8 +30,8 @@ pub enum ReplicaChange {
         /// The partitions, by topic.
         partitions: BTreeMap<String, Vec<i32>>,
     },
-    /// Limits the speed of replication to a broker that starts empty, which else fetches all its
-    /// data at once.
+    /// Throttles replication to a broker that starts empty, which would otherwise fetch all its
+    /// data at full speed.
     SetThrottle(ReplicationThrottle),
     /// Removes the throttles that an interrupted run left behind.
     RemoveThrottle(ReplicationThrottle),
@@ -42,9 +42,9 @@ pub enum ReplicaChange {
         /// The throttles that were set for their moves.
         throttle: ReplicationThrottle,
     },
-    /// Removes a broker that has stopped for good from the cluster's list.
+    /// Unregisters a broker that has been stopped permanently.
     UnregisterBroker {
-        /// Its id.
+        /// The broker's ID.
         broker: i32,
     },
 }
@@ -54,7 +54,7 @@ pub enum ReplicaChange {
 pub struct MoveBatch {
     /// The partitions.
     pub moves: Vec<MovedPartition>,
-    /// The throttle during the moves. It is removed at their end.
+    /// The throttle during the moves. It is removed when they complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throttle: Option<ReplicationThrottle>,
 }
@@ -77,7 +77,7 @@ pub struct MovedPartition {
 /// Replicas by topic, written `partition:broker`.
 pub type ThrottledReplicas = BTreeMap<String, BTreeSet<String>>;
 
-/// A speed limit for copying replicas (KIP-73).
+/// A replication throttle: a rate limit for copying replicas (KIP-73).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicationThrottle {
     /// The limit in bytes per second.
@@ -85,9 +85,9 @@ pub struct ReplicationThrottle {
     /// Other limits that earlier runs may have left on the same brokers.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub earlier: BTreeSet<u64>,
-    /// The replicas that are limited as leaders: the present ones.
+    /// The replicas that are throttled on the leader side: the existing replicas.
     pub sending: ThrottledReplicas,
-    /// The replicas that are limited as followers: the new ones.
+    /// The replicas that are throttled on the follower side: the new replicas.
     pub fetching: ThrottledReplicas,
     /// The brokers on which the limit is set.
     pub brokers: BTreeSet<i32>,
@@ -122,14 +122,14 @@ impl ReplicationThrottle {
         self.brokers.is_empty()
     }
 
-    /// Returns the topics with limited replicas.
+    /// Returns the topics with throttled replicas.
     #[must_use]
     pub fn topics(&self) -> BTreeSet<&String> {
         self.sending.keys().chain(self.fetching.keys()).collect()
     }
 
-    /// Adds the replicas and brokers of a later throttle, and takes over its rate. `earlier` keeps
-    /// the old one.
+    /// Adds the replicas and brokers of a later throttle, and adopts its rate. The previous rate is
+    /// kept in `earlier`.
     pub fn merge(&mut self, other: Self) {
         if !self.is_empty() && self.rate != other.rate {
             self.earlier.insert(self.rate);
@@ -181,7 +181,7 @@ impl fmt::Display for ReplicaChange {
 
 impl fmt::Display for MoveBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = format_partition_count(self.moves.len());
+        let count = count_noun(self.moves.len(), "partition");
         if self.moves.iter().any(|m| m.added_brokers().count() > 0) {
             write!(
                 f,
@@ -197,7 +197,7 @@ impl fmt::Display for MoveBatch {
             write!(f, ", at most {}/s", format_rough_bytes(throttle.rate))?;
         }
         let moves = self.moves.iter().map(ToString::to_string);
-        write!(f, ": {}", join_first(moves, NAMED, ", "))
+        write!(f, ": {}", join_first(moves, MAX_LISTED_PARTITIONS, ", "))
     }
 }
 
@@ -218,14 +218,5 @@ fn format_replicas(ids: &[i32]) -> String {
 
 /// Returns the number of partitions of all these topics as text, such as `3 partitions`.
 fn count_partitions(topics: &BTreeMap<String, Vec<i32>>) -> String {
-    format_partition_count(topics.values().map(Vec::len).sum())
-}
-
-/// Returns `1 partition` or `N partitions`.
-#[must_use]
-pub fn format_partition_count(count: usize) -> String {
-    match count {
-        1 => "1 partition".to_owned(),
-        n => format!("{n} partitions"),
-    }
+    count_noun(topics.values().map(Vec::len).sum(), "partition")
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The wanted state of a topic: partitions, replicas and settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicSpec {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// The number of partitions.
     pub partitions: i32,
@@ -25,25 +25,25 @@ pub struct TopicSpec {
 pub enum TopicChange {
     /// Creates the topic.
     Create(TopicSpec),
-    /// Compares the topic once the brokers answer, then creates or corrects it. They did not answer
-    /// when this was planned.
+    /// Compares the topic once the brokers respond, then creates or corrects it. Used when the
+    /// brokers were unavailable at planning time.
     Ensure(TopicSpec),
     /// Adds partitions.
     AddPartitions {
         /// The topic.
         topic: String,
-        /// How many it has.
+        /// The current number of partitions.
         from: i32,
-        /// How many it should have.
+        /// The desired number of partitions.
         to: i32,
     },
     /// Changes the number of replicas of each partition (KIP-455).
     SetReplication {
         /// The topic.
         topic: String,
-        /// How many it has.
+        /// The current replication factor.
         from: usize,
-        /// How many it should have.
+        /// The desired replication factor.
         to: u16,
     },
     /// Sets a setting of the topic.
@@ -52,9 +52,9 @@ pub enum TopicChange {
         topic: String,
         /// The setting.
         key: String,
-        /// What it is now, for people: with its source, where that is not the topic itself.
+        /// The current value for display, with its source unless it is set on the topic itself.
         from: Option<String>,
-        /// What it should be.
+        /// The desired value.
         to: String,
     },
     /// Removes a setting of the topic, so that the brokers' default applies again.
@@ -63,7 +63,7 @@ pub enum TopicChange {
         topic: String,
         /// The setting.
         key: String,
-        /// What it is now.
+        /// The setting's current value.
         from: String,
     },
 }
@@ -83,7 +83,7 @@ impl TopicChange {
 }
 
 impl fmt::Display for TopicChange {
-    /// Writes the change in one line for people, such as `topic orders: partitions 3 -> 6`.
+    /// Describes the change in one line, such as `topic orders: partitions 3 -> 6`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "topic {}: ", self.topic_name())?;
         match self {

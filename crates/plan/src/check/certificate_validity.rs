@@ -12,21 +12,21 @@ use crate::render::certificates::installed_certificate;
 
 use super::HostCheck;
 
-/// How many seconds before its end a certificate gives a warning.
-const WARNING_TIME: u64 = 180 * DAY;
-/// By how many seconds a host's clock may differ from the operator's. Certificates are backdated by
-/// twice as much.
-const CLOCK_TOLERANCE: u64 = DAY / 2;
+/// A certificate that expires within this many seconds causes a warning.
+const EXPIRY_WARNING_PERIOD: u64 = 180 * DAY;
+/// The maximum skew between a host's clock and the operator's, in seconds. Certificates are
+/// backdated by twice this amount.
+const MAX_CLOCK_SKEW: u64 = DAY / 2;
 
 /// Checks each host's clock, and when its certificates and their issuer expire.
 ///
-/// It is for a cluster with `security:`. `now` is the operator's time, in seconds since 1970.
+/// Applies to a cluster with `security:`. `now` is the operator's Unix time in seconds.
 #[must_use]
 pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) -> Vec<HostCheck> {
     let mut checks = Vec::new();
     for (host, facts) in input.facts {
         let skew = facts.time.unsigned_abs().abs_diff(now);
-        if skew > CLOCK_TOLERANCE {
+        if skew > MAX_CLOCK_SKEW {
             let skew = format_rough_duration(skew);
             let found = format!(
                 "its clock differs from this machine's by {skew}, so certificates would be refused"
@@ -41,7 +41,7 @@ pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) ->
         }
 
         if let Some(authority) = view.security.authorities.get(view.security.issuer)
-            && authority.expires_at < now + WARNING_TIME
+            && authority.expires_at < now + EXPIRY_WARNING_PERIOD
         {
             let left = format_rough_duration(authority.expires_at.saturating_sub(now));
             let found = format!("the certificate authority expires in {left}");
@@ -78,7 +78,7 @@ fn expiry_check(
         let help = "others refuse it, so it can't be restarted safely: \
                     run `sdtd stop` (`--only HOST` if others are valid), then `sdtd deploy`";
         check.fail(ErrorCode::CertificateExpires, help)
-    } else if left < WARNING_TIME.min(certificate.life / 3 * 2) {
+    } else if left < EXPIRY_WARNING_PERIOD.min(certificate.life / 3 * 2) {
         check.warn(ErrorCode::CertificateExpires, "`sdtd deploy` renews it")
     } else {
         check

@@ -11,9 +11,10 @@ use crate::render::context::RenderContext;
 
 use super::HostCheck;
 
-/// The seconds by which a clock may differ from the median of all before the check fails.
+/// The clock check fails if a host's clock is more than this many seconds from the hosts' median.
 const FAILING_SKEW: u64 = 60;
-/// The same before it warns. Hosts answer at different moments, so a few seconds mean nothing.
+/// The clock skew in seconds above which the check warns. Hosts respond at different moments, so a
+/// few seconds are noise.
 const WARNING_SKEW: u64 = 10;
 
 /// Compares the hosts that sdtd reaches over SSH. Local hosts are all the same machine.

@@ -2,7 +2,7 @@
 //! made.
 //!
 //! An instance connects to the addresses that its configuration files name, to its peers if it
-//! keeps data with them, and to the services that its own needs. Only these connections are tested,
+//! stores data, and to the services that its service depends on. Only these connections are tested,
 //! so a firewall may refuse all others.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,19 +20,19 @@ use crate::desired::DesiredFile;
 
 use super::HostCheck;
 
-/// The greatest number of hosts from which one port is tested.
-const SOURCES: usize = 8;
+/// The maximum number of hosts from which one port is tested.
+const MAX_SOURCE_HOSTS: usize = 8;
 
-/// A connection that an instance needs to one on another host.
+/// A connection that an instance needs to an instance on another host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequiredConnection {
     /// The host that listens.
     pub to: HostName,
-    /// Its address.
+    /// The address of the listening host.
     pub address: String,
-    /// Its port.
+    /// The listening port.
     pub port: u16,
-    /// Which instance listens there.
+    /// The instance that listens on the port.
     pub server: InstanceId,
     /// The host that connects.
     pub from: HostName,
@@ -41,7 +41,7 @@ pub struct RequiredConnection {
 /// Why a connection could not be made: its packets were dropped, or it was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConnectionFailure {
-    /// There was no answer: a firewall drops the packets.
+    /// The connection attempt got no response: a firewall drops the packets.
     Dropped,
     /// The connection was refused although something listens there.
     Refused,
@@ -49,7 +49,7 @@ pub enum ConnectionFailure {
 
 /// Returns the connections to test between reachable SSH hosts, at most eight to each port.
 ///
-/// `concerns` selects the instances; one end of a connection is enough.
+/// `concerns` selects instances; a connection is included if either of its ends is selected.
 #[must_use]
 pub fn required_connections(
     cluster: &Cluster,
@@ -170,8 +170,8 @@ impl<'a> AddressIndex<'a> {
     }
 }
 
-/// Keeps [`SOURCES`] connections to each port: those from the hosts that follow its host in the
-/// inventory. So the tests spread over all hosts.
+/// Keeps at most [`MAX_SOURCE_HOSTS`] connections to each port: those from the hosts that follow
+/// the listening host in the inventory. This spreads the tests over all hosts.
 fn sample_sources(cluster: &Cluster, all: BTreeSet<RequiredConnection>) -> Vec<RequiredConnection> {
     let host_index = |host: &HostName| cluster.hosts.get_index_of(host).unwrap_or_default();
     let hosts = cluster.hosts.len();
@@ -186,7 +186,7 @@ fn sample_sources(cluster: &Cluster, all: BTreeSet<RequiredConnection>) -> Vec<R
         connections.sort_by_key(|connection| {
             (host_index(&connection.from) + hosts - host_index(&connection.to)) % hosts
         });
-        connections.truncate(SOURCES);
+        connections.truncate(MAX_SOURCE_HOSTS);
         sample.append(&mut connections);
     }
     sample

@@ -40,7 +40,7 @@ pub fn missing_apt_packages(
     missing
 }
 
-/// Judges whether a host can get its apt packages. `answer` has the reason if it can't.
+/// Checks whether a host can get its apt packages. `answer` holds the reason if it can't.
 #[must_use]
 pub fn apt_package_check(
     input: PlanInput<'_>,
@@ -53,14 +53,15 @@ pub fn apt_package_check(
         return HostCheck::pass("packages", host, found);
     };
 
-    // apt-get names the packages that it does not know. Any other reason concerns all of them.
+    // apt-get names the packages that it does not know. Any other error affects all packages.
     let is_named = |name: &String| why.split([' ', '\'', ';']).any(|word| word == name);
     let mut concerned = missing.clone();
     if missing.values().flatten().any(is_named) {
         concerned.retain(|_, names| names.iter().any(is_named));
     }
 
-    let services = Vec::from_iter(concerned.keys().map(ServiceName::as_str)).join(", ");
+    let services: Vec<_> = concerned.keys().map(ServiceName::as_str).collect();
+    let services = services.join(", ");
     let found = format!("it can't get the packages of {services}: {why}");
     let help = concerned
         .keys()
@@ -75,7 +76,8 @@ pub fn apt_package_check(
     HostCheck::pass("packages", host, found).fail(ErrorCode::PackageNotFound, help)
 }
 
-/// Says which version of a service the host's release has, if that is not the wanted one.
+/// Returns a hint that names the service's version in the host's release, if that version is not
+/// the desired one.
 fn suggest_other_release(
     input: PlanInput<'_>,
     host: &HostName,
@@ -121,5 +123,6 @@ fn suggest_installation(
 }
 
 fn list_packages<'a>(names: impl Iterator<Item = &'a Vec<String>>) -> String {
-    Vec::from_iter(names.flatten().map(String::as_str)).join(" ")
+    let names: Vec<_> = names.flatten().map(String::as_str).collect();
+    names.join(" ")
 }

@@ -1,6 +1,7 @@
 //! Who can do what in a cluster without a password or a certificate.
 //!
-//! A descriptor says what a port lets them do (`security.exposure`), and the firewall who they are.
+//! A descriptor says what a port allows without authentication (`security.exposure`); the firewall
+//! determines who can connect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,33 +26,34 @@ use crate::input::{PackageTrees, PlanError, PlanInput};
 use crate::planning_context::{planned_placement, render_context};
 use crate::render::context::RenderContext;
 
-/// The key under `security.exposure` for all ports that have none of their own.
+/// The key under `security.exposure` that applies to all ports without an entry of their own.
 const OTHER_PORTS: &str = "*";
 /// The key for the ports that a service chooses itself.
 const RANDOM_PORTS: &str = "random";
 
-/// Those who can connect to a port. The cluster's hosts always can.
+/// The clients that can connect to a port. The cluster's hosts always can.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Audience {
     /// Everyone who reaches the host.
     Network,
-    /// Those whom the firewall lets in.
+    /// The networks that the firewall allows.
     Clients(Vec<IpNet>),
-    /// Nobody else.
+    /// Only the cluster's hosts.
     Hosts,
 }
 
-/// Something that a service does for people who have not logged in. It displays as a sentence.
+/// An action that a service allows without authentication. It displays as a sentence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exposure {
-    /// Who they are.
+    /// The clients that can connect.
     pub who: Audience,
-    /// What they can do, such as `run programs`.
+    /// What the clients can do, such as `run programs`.
     pub can: String,
     /// The service or app.
     pub service: ServiceName,
-    /// Its ports, also on the load balancer; none if they are random, or neither TCP nor UDP.
+    /// The exposed ports, including those on the load balancer; empty if the ports are random, or
+    /// neither TCP nor UDP.
     pub ports: BTreeSet<u16>,
 }
 
@@ -61,19 +63,20 @@ impl fmt::Display for Exposure {
             Audience::Network => f.write_str("anyone on this network")?,
             Audience::Hosts => f.write_str("any program on the hosts")?,
             Audience::Clients(networks) => {
-                let names =
-                    networks
-                        .iter()
-                        .map(|one| match one.prefix_len() == one.max_prefix_len() {
-                            true => one.addr().to_string(),
-                            false => one.to_string(),
-                        });
-                write!(f, "anyone at {}", Vec::from_iter(names).join(" or "))?;
+                let format_network = |network: &IpNet| {
+                    if network.prefix_len() == network.max_prefix_len() {
+                        network.addr().to_string()
+                    } else {
+                        network.to_string()
+                    }
+                };
+                let names: Vec<_> = networks.iter().map(format_network).collect();
+                write!(f, "anyone at {}", names.join(" or "))?;
             }
         }
         write!(f, " can {} through {}", self.can, self.service)?;
 
-        let ports = Vec::from_iter(self.ports.iter().map(u16::to_string));
+        let ports: Vec<_> = self.ports.iter().map(u16::to_string).collect();
         match ports.as_slice() {
             [] => Ok(()),
             [port] => write!(f, " (port {port})"),
@@ -82,8 +85,8 @@ impl fmt::Display for Exposure {
     }
 }
 
-/// Lists what is open with the firewall that the hosts have now; before the first deploy, with that
-/// of the inventory. The widest audience comes first.
+/// Lists the exposures behind the deployed firewall, or behind the inventory's firewall before the
+/// first deploy. The widest audience comes first.
 ///
 /// # Errors
 /// [`PlanError::Render`] if a text under `security.exposure` can't be rendered.
@@ -97,18 +100,24 @@ pub fn current_exposures(input: PlanInput<'_>) -> Result<Vec<Exposure>, PlanErro
     }
 }
 
-/// Warns of what other machines can do after a plan; `None` if that is nothing.
+/// Warns of what other machines can do without authentication after a plan; `None` if nothing is
+/// exposed.
 pub(crate) fn exposure_warning(input: PlanInput<'_>) -> Result<Option<Problem>, PlanError> {
     let mut exposures = exposures_behind(input, input.cluster.firewall.as_ref())?;
-    exposures.retain(|one| one.who != Audience::Hosts);
+    exposures.retain(|exposure| exposure.who != Audience::Hosts);
 
     let warning = Problem::new(ErrorCode::PortsStayOpen, "this is open without a login")
-        .with_log(Vec::from_iter(exposures.iter().map(ToString::to_string)))
+        .with_log(
+            exposures
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>(),
+        )
         .with_help(exposure_help(input.cluster.firewall.as_ref()));
     Ok((!exposures.is_empty()).then_some(warning))
 }
 
-/// Says how to keep strangers out, given the inventory's firewall.
+/// Returns advice on how to block untrusted clients, given the inventory's firewall.
 #[must_use]
 pub fn exposure_help(firewall: Option<&Firewall>) -> &'static str {
     match firewall {
@@ -141,16 +150,11 @@ pub(crate) fn list_exposures(
     let mut found: IndexMap<(Audience, &ServiceName, String), BTreeSet<u16>> = IndexMap::new();
 
     // The instances of a role differ only in their ports.
-    let distinct = instances.iter().map(|one| {
-        (
-            (
-                RoleRef::of_instance(&one.id),
-                Vec::from_iter(one.ports.values()),
-            ),
-            one,
-        )
+    let distinct = instances.iter().map(|instance| {
+        let ports: Vec<_> = instance.ports.values().collect();
+        ((RoleRef::of_instance(&instance.id), ports), instance)
     });
-    for instance in BTreeMap::from_iter(distinct).into_values() {
+    for instance in distinct.collect::<BTreeMap<_, _>>().into_values() {
         let service = &instance.id.service;
         for (name, port) in &instance.ports {
             let who = audience_of(context, firewall, instance, name);
@@ -163,10 +167,14 @@ pub(crate) fn list_exposures(
                     .insert(*port);
             }
 
-            // A port of the load balancer is as open as the port behind it, unless it adds a login.
-            for endpoint in endpoints.iter().filter(|one| one.spec.password.is_none()) {
-                let is_behind = |one: &&InstanceView| {
-                    one.id.service == endpoint.service.name && one.id.role == *endpoint.role
+            // A load balancer port is as exposed as its backend port, unless it adds
+            // authentication.
+            for endpoint in endpoints
+                .iter()
+                .filter(|endpoint| endpoint.spec.password.is_none())
+            {
+                let is_behind = |member: &&InstanceView| {
+                    member.id.service == endpoint.service.name && member.id.role == *endpoint.role
                 };
                 if let Some(backend) = instances.iter().copied().find(is_behind) {
                     let can = describe_access(context, backend, &endpoint.spec.port)?;
@@ -178,16 +186,18 @@ pub(crate) fn list_exposures(
             }
         }
 
-        if security_of(context, instance).is_some_and(|one| one.exposure.contains_key(RANDOM_PORTS))
+        if security_of(context, instance)
+            .is_some_and(|spec| spec.exposure.contains_key(RANDOM_PORTS))
         {
-            let clients = firewall.map(|one| clients_of_random_ports(context, one, instance));
+            let clients =
+                firewall.map(|firewall| clients_of_random_ports(context, firewall, instance));
             let can = describe_access(context, instance, RANDOM_PORTS)?;
             found
                 .entry((audience_of_clients(instance, clients), service, can))
                 .or_default();
         }
 
-        // The firewall knows only ports.
+        // The firewall filters only by port, so it can't protect an instance without ports.
         if instance.ports.is_empty() {
             let can = describe_access(context, instance, OTHER_PORTS)?;
             found.entry((Audience::Network, service, can)).or_default();
@@ -221,8 +231,8 @@ pub(crate) fn clients_of_port(
     firewall.clients_of(behind.chain([&instance.id.service]))
 }
 
-/// Returns the networks that a firewall lets reach the ports which an instance chooses itself.
-/// Mostly there are none: such a port has no login, even if the service's pages have one.
+/// Returns the networks that a firewall allows to reach an instance's random ports. Usually there
+/// are none: such a port has no authentication, even if the service's web pages do.
 pub(crate) fn clients_of_random_ports(
     context: &RenderContext<'_>,
     firewall: &Firewall,
@@ -267,11 +277,11 @@ fn audience_of(
     instance: &InstanceView,
     port_name: &String,
 ) -> Audience {
-    if security_of(context, instance).is_some_and(|one| one.local_ports.contains(port_name)) {
+    if security_of(context, instance).is_some_and(|spec| spec.local_ports.contains(port_name)) {
         return Audience::Hosts;
     }
     let port = instance.ports[port_name];
-    let clients = firewall.map(|one| clients_of_port(context, one, instance, port));
+    let clients = firewall.map(|firewall| clients_of_port(context, firewall, instance, port));
     audience_of_clients(instance, clients)
 }
 
@@ -292,7 +302,7 @@ fn audience_of_clients(instance: &InstanceView, clients: Option<Vec<IpNet>>) -> 
     }
 }
 
-/// Returns what a port lets strangers do; empty if nothing.
+/// Returns what a port allows unauthenticated clients to do; empty if nothing.
 fn describe_access(
     context: &RenderContext<'_>,
     instance: &InstanceView,

@@ -1,5 +1,5 @@
-//! Looks for files, units and ports of others where this cluster needs its own. sdtd overwrites
-//! nothing, so each of them stops the plan.
+//! Finds foreign files, units and ports that conflict with this cluster's. sdtd overwrites nothing,
+//! so any conflict stops the plan.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use sdtd_facts::{HostFacts, PathClaim};
 use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::text_for_people;
-use sdtd_plan_model::marked_block::read_marked_block;
+use sdtd_plan_model::read_marked_block;
 
 use crate::desired::DesiredInstance;
 use crate::hosts::paths::HostPaths;
@@ -19,10 +19,10 @@ use super::HostCheck;
 
 /// The name of the ownership check. If it fails the plan is refused.
 pub const OWNERSHIP: &str = "ownership";
-/// How many things are named before the others are only counted.
-const NAMED: usize = 4;
+/// The maximum number of conflicts that are listed by name; the rest are only counted.
+const MAX_LISTED: usize = 4;
 
-/// Checks that a host belongs to no other cluster, and that nothing of others is in the way.
+/// Checks that a host belongs to no other cluster, and has no conflicting files, units or ports.
 pub(super) fn ownership_check(
     context: &RenderContext<'_>,
     host: &Host,
@@ -39,7 +39,11 @@ pub(super) fn ownership_check(
         paths: HostPaths::new(context.cluster, host),
         facts,
     };
-    let instances_on_host = || desired.iter().filter(|one| one.member.id.host == host.name);
+    let instances_on_host = || {
+        desired
+            .iter()
+            .filter(|instance| instance.member.id.host == host.name)
+    };
     if let Some(check) = doubly_owned_units_check(host, facts, instances_on_host()) {
         return check;
     }
@@ -48,7 +52,7 @@ pub(super) fn ownership_check(
     }
 
     let mut things: Vec<ForeignObstacle> = instances_on_host()
-        .flat_map(|one| found.obstacles_of_instance(one))
+        .flat_map(|instance| found.obstacles_of_instance(instance))
         .collect();
     things.extend(found.obstacles_of_packages(context, host));
     things.extend(found.foreign_block());
@@ -62,15 +66,16 @@ pub(super) fn ownership_check(
         1 => ("is", "it"),
         _ => ("are", "them"),
     };
-    let away = match first.is_path {
-        true => format!(" (such as `mv {0} {0}.old`)", first.name),
-        false => String::new(),
+    let away = if first.is_path {
+        format!(" (such as `mv {0} {0}.old`)", first.name)
+    } else {
+        String::new()
     };
     let help = format!(
         "if nobody needs {them}, move {them} away{away}; to keep {them}, write `prefix: NAME` at the top of the inventory, and give its services their own `ports:`"
     );
     let names = things.iter().map(|thing| thing.text.clone());
-    let names = text_for_people::join_first(names, NAMED, ", ");
+    let names = text_for_people::join_first(names, MAX_LISTED, ", ");
     let cause = format!("{names} {verb} in the way, and this cluster did not create {them}");
     HostCheck::pass(OWNERSHIP, &host.name, cause).fail(ErrorCode::ForeignThingFound, help)
 }
@@ -82,8 +87,8 @@ fn doubly_owned_units_check<'a>(
     facts: &HostFacts,
     mut instances: impl Iterator<Item = &'a DesiredInstance>,
 ) -> Option<HostCheck> {
-    instances.find_map(|one| {
-        let unit = &one.member.unit;
+    instances.find_map(|instance| {
+        let unit = &instance.member.unit;
         let mut other_clusters = facts.neighbours.iter();
         let (other, _) = other_clusters.find(|(_, other)| other.units.contains(unit))?;
         let cause = format!("{unit} belongs to this cluster and to cluster {other}");
@@ -100,9 +105,9 @@ fn claimed_ports_check<'a>(
     instances: impl Iterator<Item = &'a DesiredInstance>,
 ) -> Option<HostCheck> {
     let mut needed = Vec::new();
-    for one in instances {
-        for (name, port) in &one.member.ports {
-            needed.push((&one.member.id.service, name, *port));
+    for instance in instances {
+        for (name, port) in &instance.member.ports {
+            needed.push((&instance.member.id.service, name, *port));
         }
     }
 
@@ -114,7 +119,8 @@ fn claimed_ports_check<'a>(
         };
 
         let numbers: BTreeSet<u16> = taken.iter().map(|(_, _, port)| *port).collect();
-        let numbers = text_for_people::join_first(numbers.iter().map(u16::to_string), NAMED, ", ");
+        let numbers =
+            text_for_people::join_first(numbers.iter().map(u16::to_string), MAX_LISTED, ", ");
         let cause = format!("cluster {cluster} uses its ports {numbers}");
 
         let free = if port < 50_000 {
@@ -131,11 +137,11 @@ fn claimed_ports_check<'a>(
     None
 }
 
-/// A file, folder, unit or marked block of somebody else, at a place that this cluster needs.
+/// A foreign file, directory, unit or marked block at a location that this cluster needs.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ForeignObstacle {
     name: String,
-    /// Its description for people, with its owner if that is known.
+    /// A human-readable description of the obstacle, with its owner if known.
     text: String,
     is_path: bool,
 }
@@ -146,7 +152,7 @@ struct ForeignThingFinder<'a> {
 }
 
 impl ForeignThingFinder<'_> {
-    /// Describes what others have at a path; `None` if it is free or ours.
+    /// Describes the foreign file or directory at a path; `None` if the path is free or ours.
     fn foreign_path(&self, path: &str) -> Option<ForeignObstacle> {
         let facts = self.facts;
         let claim = facts
@@ -166,9 +172,10 @@ impl ForeignThingFinder<'_> {
         let whose = owner.map(|(name, _)| format!("cluster {name}'s"));
         let kind = facts.dirs.contains_key(path).then(|| "a folder".to_owned());
         let notes: Vec<String> = kind.into_iter().chain(whose).collect();
-        let text = match notes.is_empty() {
-            true => path.to_owned(),
-            false => format!("{path} ({})", notes.join(", ")),
+        let text = if notes.is_empty() {
+            path.to_owned()
+        } else {
+            format!("{path} ({})", notes.join(", "))
         };
         Some(ForeignObstacle {
             name: path.to_owned(),
@@ -177,8 +184,8 @@ impl ForeignThingFinder<'_> {
         })
     }
 
-    /// Returns what others have in place of an instance's files, folders and unit. Empty folders
-    /// don't count.
+    /// Returns the foreign objects in place of an instance's files, directories and unit. Empty
+    /// directories don't count.
     fn obstacles_of_instance(&self, desired: &DesiredInstance) -> Vec<ForeignObstacle> {
         let facts = self.facts;
         let full = desired
@@ -196,7 +203,7 @@ impl ForeignThingFinder<'_> {
             .filter_map(|path| self.foreign_path(path))
             .collect();
 
-        // Another program's unit may lie elsewhere than sdtd's.
+        // A foreign unit of the same name may have its unit file at another path than sdtd's.
         let unit = &desired.member.unit;
         let recorded = facts
             .record

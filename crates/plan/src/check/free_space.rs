@@ -47,8 +47,8 @@ pub fn free_bytes(
     free
 }
 
-/// Sums the free space of disks. Entries with equal size and free space are taken for the same
-/// disk. So two equal disks that are equally full count once, which errs on the safe side.
+/// Sums the free space of disks. Entries with equal size and free space are assumed to be the same
+/// disk. So two identical, equally full disks count once, which errs on the safe side.
 fn sum_free_bytes(disks: &[&DiskSpace]) -> u64 {
     let disks: BTreeSet<(u64, u64)> = disks.iter().map(|d| (d.total_mb, d.free_mb)).collect();
     disks.iter().map(|(_, free_mb)| free_mb << 20).sum()
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_on_one_disk_share_its_room() {
+    fn directories_on_same_disk_count_once() {
         let disk = |total_mb, free_mb| DiskSpace { total_mb, free_mb };
         let (a, b) = (disk(100, 7), disk(200, 5));
         assert_eq!(sum_free_bytes(&[&a, &a]), 7 << 20);

@@ -1,10 +1,10 @@
 //! Checks that jobs fit the workers of their engine, by `jobs.capacity` of its descriptor.
 //!
 //! 1. A job whose processes can't all be placed on idle workers fails the check.
-//! 2. Jobs that together take more than all workers offer only get a warning: one of them may end
-//!    before the next one starts.
-//! 3. What is not known is left to the engine: a worker on a host that does not answer, or an
-//!    amount that is no number.
+//! 2. Jobs that together need more than all workers offer only get a warning: one job may end
+//!    before the next starts.
+//! 3. Unknown capacity is left to the engine: a worker on an unreachable host, or an amount that is
+//!    not a number.
 
 use minijinja::context;
 use minijinja::value::{Serde, Value};
@@ -22,7 +22,7 @@ use crate::render::context::{RenderContext, ServiceContext};
 use super::HostCheck;
 
 /// The name of this check.
-pub const JOBS: &str = "jobs";
+pub const JOBS_CHECK: &str = "jobs";
 
 /// Memory in MiB, cores, and slots.
 type Amounts = [u64; 3];
@@ -30,7 +30,7 @@ type Amounts = [u64; 3];
 struct Worker {
     host: HostName,
     offers: Amounts,
-    /// What its templates can read.
+    /// The template values of the worker's instance.
     values: Value,
 }
 
@@ -93,7 +93,7 @@ impl Engine<'_> {
             }
             let processes = self.list_processes(&job.definition, &first.values)?;
             if !can_place(&processes, &offers) {
-                let needed = Vec::from_iter(processes.iter().map(describe_processes));
+                let needed: Vec<_> = processes.iter().map(describe_processes).collect();
                 let needed = needed.join(" and ");
                 misfits.push(format!("job {name} needs {needed}, but {offered}"));
             }
@@ -114,11 +114,12 @@ impl Engine<'_> {
         let mut checks = Vec::new();
         for Worker { host, .. } in &workers {
             for found in &misfits {
-                checks
-                    .push(HostCheck::pass(JOBS, host, found).fail(ErrorCode::JobDoesNotFit, help));
+                checks.push(
+                    HostCheck::pass(JOBS_CHECK, host, found).fail(ErrorCode::JobDoesNotFit, help),
+                );
             }
             if misfits.is_empty() {
-                let check = HostCheck::pass(JOBS, host, &total);
+                let check = HostCheck::pass(JOBS_CHECK, host, &total);
                 checks.push(match count_fitting(taken, sum_amounts(&offers)) {
                     0 => check.warn(ErrorCode::JobDoesNotFit, help),
                     _ => check,
@@ -128,7 +129,7 @@ impl Engine<'_> {
         Ok(checks)
     }
 
-    /// Returns the workers; none if it is not known what one of them offers.
+    /// Returns the workers; an empty list if the capacity of any worker is unknown.
     fn list_workers(&self) -> Result<Vec<Worker>, RenderError> {
         let context = self.context;
         let mut workers = Vec::new();
@@ -177,7 +178,7 @@ impl Engine<'_> {
         Ok(processes)
     }
 
-    /// Renders amounts; one that is no number becomes `unknown`.
+    /// Renders amounts. An amount that is not a number becomes `unknown`.
     fn render_amounts(
         &self,
         spec: &JobResourcesSpec,
@@ -204,21 +205,22 @@ impl Engine<'_> {
     fn describe_offers(&self, offers: &[Amounts]) -> String {
         let role = &self.spec.role;
         let all = count_noun(offers.len(), role);
-        let mut texts = Vec::from_iter(offers.iter().copied().map(describe_amounts));
+        let mut texts: Vec<_> = offers.iter().copied().map(describe_amounts).collect();
         texts.dedup();
         match (&texts[..], offers.len()) {
-            ([one], 1) => format!("the {role} offers {one}"),
+            ([only], 1) => format!("the {role} offers {only}"),
             ([same], _) => format!("each of {all} offers {same}"),
             _ => {
-                let each = Vec::from_iter(offers.iter().copied().map(describe_amounts));
+                let each: Vec<_> = offers.iter().copied().map(describe_amounts).collect();
                 format!("the {all} offer {}", each.join("; "))
             }
         }
     }
 }
 
-/// Whether all processes find room. Those of one kind fill the workers in turn, beginning with each
-/// of them once. That is exact for a single kind, and for kinds with one process each.
+/// Whether all processes fit on the workers. The processes of one kind fill the workers in order,
+/// and each worker is tried as the first. The result is exact for a single kind, and for kinds with
+/// one process each.
 fn can_place(processes: &[Processes<'_>], free: &[Amounts]) -> bool {
     let Some((kind, others)) = processes.split_first() else {
         return true;
@@ -246,7 +248,11 @@ fn count_fitting(takes: Amounts, free: Amounts) -> u64 {
 }
 
 fn sum_amounts(all: &[Amounts]) -> Amounts {
-    std::array::from_fn(|n| all.iter().map(|one| one[n]).fold(0, u64::saturating_add))
+    std::array::from_fn(|n| {
+        all.iter()
+            .map(|amounts| amounts[n])
+            .fold(0, u64::saturating_add)
+    })
 }
 
 /// Returns a text such as `1 driver (512 MiB, 1 core)`.
@@ -258,14 +264,18 @@ fn describe_processes(processes: &Processes<'_>) -> String {
 }
 
 fn describe_amounts([memory, cores, slots]: Amounts) -> String {
-    let mut parts = Vec::from_iter((memory > 0).then(|| format!("{memory} MiB")));
+    let mut parts = Vec::new();
+    if memory > 0 {
+        parts.push(format!("{memory} MiB"));
+    }
     for (amount, noun) in [(cores, "core"), (slots, "slot")] {
         let amount = usize::try_from(amount).unwrap_or(usize::MAX);
         parts.extend((amount > 0).then(|| count_noun(amount, noun)));
     }
-    match parts.is_empty() {
-        true => "nothing".to_owned(),
-        false => parts.join(", "),
+    if parts.is_empty() {
+        "nothing".to_owned()
+    } else {
+        parts.join(", ")
     }
 }
 
@@ -274,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_process_needs_room_on_one_worker() {
+    fn each_process_must_fit_on_a_single_worker() {
         let process = |memory| Processes {
             name: "",
             count: 1,

@@ -1,4 +1,4 @@
-//! Checks sdtd's marked blocks in files of others: each needs its begin mark and its end mark.
+//! Checks sdtd's marked blocks in files that it does not own: each block needs both its marks.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_plan_model::marked_block::{UnpairedBlockMark, read_marked_block};
+use sdtd_plan_model::{UnpairedBlockMark, read_marked_block};
 
 use crate::hosts::paths::HostPaths;
 use crate::hosts::preflight_fixes::PreflightFix;
@@ -28,21 +28,24 @@ pub fn damaged_block_checks(
 }
 
 fn damaged_blocks_on_host(cluster: &Cluster, host: &Host, facts: &HostFacts) -> Vec<HostCheck> {
-    let profile = HostPaths::new(cluster, host).profile_file();
+    let paths = HostPaths::new(cluster, host);
+    let profile = paths.profile_file();
     let mut checks = Vec::new();
-    if let Some(lone) = find_unpaired_mark(facts, &profile, &format!("sdtd {}", cluster.name)) {
-        checks.push(
-            damaged_block_check(host, &profile, &lone)
-                .fail(ErrorCode::MarkedBlockDamaged, help_for_damaged_block(&lone)),
-        );
+    if let Some(unpaired) = find_unpaired_mark(facts, &profile, &paths.block_name()) {
+        checks.push(damaged_block_check(host, &profile, &unpaired).fail(
+            ErrorCode::MarkedBlockDamaged,
+            help_for_damaged_block(&unpaired),
+        ));
     }
 
     if matches!(host.connection, HostConnection::Ssh { .. }) {
         for (path, name) in PreflightFix::block_locations() {
-            let lone = find_unpaired_mark(facts, &path, name);
-            checks.extend(lone.map(|lone| {
-                damaged_block_check(host, &path, &lone)
-                    .warn(ErrorCode::MarkedBlockDamaged, help_for_damaged_block(&lone))
+            let unpaired = find_unpaired_mark(facts, &path, name);
+            checks.extend(unpaired.map(|unpaired| {
+                damaged_block_check(host, &path, &unpaired).warn(
+                    ErrorCode::MarkedBlockDamaged,
+                    help_for_damaged_block(&unpaired),
+                )
             }));
         }
     }
@@ -57,22 +60,22 @@ fn find_unpaired_mark(facts: &HostFacts, path: &str, name: &str) -> Option<Unpai
 
 /// Creates a check that describes a block's missing mark; it is `Pass` until the caller makes it
 /// fail or warn.
-fn damaged_block_check(host: &Host, path: &str, lone: &UnpairedBlockMark) -> HostCheck {
+fn damaged_block_check(host: &Host, path: &str, unpaired: &UnpairedBlockMark) -> HostCheck {
     let UnpairedBlockMark {
         line,
         mark,
         missing,
         ..
-    } = lone;
+    } = unpaired;
     let found = format!("{path}: line {line} is `{mark}`, but the line `{missing}` is missing");
     HostCheck::pass("marked lines", &host.name, found)
 }
 
-fn help_for_damaged_block(lone: &UnpairedBlockMark) -> String {
+fn help_for_damaged_block(unpaired: &UnpairedBlockMark) -> String {
     format!(
         "sdtd's lines are between these two: put `{}` back where they {}, or delete `{}` and sdtd's lines, and nothing else",
-        lone.missing,
-        if lone.is_begin { "end" } else { "begin" },
-        lone.mark,
+        unpaired.missing,
+        if unpaired.is_begin { "end" } else { "begin" },
+        unpaired.mark,
     )
 }

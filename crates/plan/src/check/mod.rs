@@ -1,35 +1,35 @@
 //! Preflight checks: whether the hosts can run what is placed on them.
 //!
-//! All are made before anything changes. A failed check stops `deploy`; a warning is only shown.
-//! The checks judge the facts, and ask no host themselves.
+//! All checks run before anything changes. A failed check stops `deploy`; a warning is only shown.
+//! The checks evaluate the facts, and never contact a host.
 //!
 //! To add a check:
 //!
 //! 1. Write a function that returns a [`HostCheck`] in the file of its subject, and call it where
 //!    its neighbours are called. A check that can warn or fail needs an error code.
-//! 2. If it needs another path or unit, `operations/facts_requests.rs` asks for it. For a new kind
-//!    of fact, see the price list in `ARCHITECTURE.md`.
+//! 2. If the check needs facts about another path or unit, request them in
+//!    `operations/facts_requests.rs`. For a new kind of fact, see `ARCHITECTURE.md`.
 //! 3. Test it in a scenario, as `tests/scenarios/cases/check.txt` does. The scenarios that run
 //!    `check` count the checks that pass, so their numbers change too.
 
-pub mod certificate_validity;
+pub(crate) mod certificate_validity;
 mod clocks_and_copies;
 mod connections;
 mod distribution_packages;
 mod exposed_secrets;
-pub mod exposure;
+pub(crate) mod exposure;
 mod foreign_things;
-pub mod free_space;
+pub(crate) mod free_space;
 mod job_capacity;
 mod marked_blocks;
-pub mod memory_budget;
+pub(crate) mod memory_budget;
 mod name_resolution;
 mod operator_access;
 mod outside_access;
 pub(crate) mod placement_conflicts;
 mod ports_and_memory;
 mod private_addresses;
-pub mod security_notes;
+pub(crate) mod security_notes;
 pub(crate) mod single_instances;
 mod system;
 
@@ -37,13 +37,13 @@ pub use connections::{
     ConnectionFailure, RequiredConnection, connection_checks, missing_perl_check,
     required_connections,
 };
-pub use distribution_packages::{MissingAptPackages, apt_package_check, missing_apt_packages};
+pub use distribution_packages::{apt_package_check, missing_apt_packages};
 pub use foreign_things::OWNERSHIP;
-pub use job_capacity::JOBS;
+pub use job_capacity::JOBS_CHECK;
 pub(crate) use job_capacity::job_capacity_checks;
 pub use marked_blocks::damaged_block_checks;
 pub use operator_access::operator_access_check;
-pub use system::{SUDO, sudo_password_check};
+pub use system::{SUDO_CHECK, sudo_password_check};
 
 use serde::Serialize;
 
@@ -82,12 +82,12 @@ pub struct HostCheck {
     /// The kind of the problem, unless the check passed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<ErrorCode>,
-    /// What was found, for people.
+    /// A human-readable description of the finding.
     pub found: String,
-    /// What the user can do about it.
+    /// What the user can do about the problem.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
-    /// What `sdtd check --apply` can do about it.
+    /// The fix that `sdtd check --apply` can make.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fix: Option<PreflightFix>,
 }

@@ -50,7 +50,7 @@ pub(super) fn name_resolution_checks(
     all
 }
 
-/// Says that a host can't resolve another one's name, or resolves it to its own loopback.
+/// Describes the problem if a host can't resolve another host's name, or resolves it to loopback.
 fn wrong_resolution(host: &Host, facts: &HostFacts, other: &Host) -> Option<String> {
     let name = &other.address;
     let of = &other.name;
@@ -63,8 +63,8 @@ fn wrong_resolution(host: &Host, facts: &HostFacts, other: &Host) -> Option<Stri
     }
 }
 
-/// Whether the files of a host's instances name another host, or those of servers there that they
-/// use.
+/// Whether `host` must resolve the name of `other`: the name occurs in the files of `host`'s
+/// instances, or in the files of servers on `other` that these instances use.
 fn needs_name_of(
     context: &RenderContext<'_>,
     host: &Host,
@@ -73,18 +73,22 @@ fn needs_name_of(
 ) -> bool {
     let servers: Vec<_> = desired
         .iter()
-        .filter(|one| one.member.id.host == other.name && names_host(one, &other.address))
-        .map(|one| &one.member.id.service)
+        .filter(|instance| {
+            instance.member.id.host == other.name && names_host(instance, &other.address)
+        })
+        .map(|instance| &instance.member.id.service)
         .collect();
 
-    let mut here = desired.iter().filter(|one| one.member.id.host == host.name);
-    here.any(|one| {
-        let service = &one.member.id.service;
+    let mut here = desired
+        .iter()
+        .filter(|instance| instance.member.id.host == host.name);
+    here.any(|instance| {
+        let service = &instance.member.id.service;
         let wanted = context.cluster.services.get(service);
         let uses_server = servers.iter().any(|server| {
             *server == service || wanted.is_some_and(|wanted| wanted.needs.contains(*server))
         });
-        uses_server || names_host(one, &other.address)
+        uses_server || names_host(instance, &other.address)
     })
 }
 
@@ -116,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_stands_by_itself() {
+    fn host_name_does_not_match_inside_longer_name() {
         for (text, wanted) in [
             ("at=PLAINTEXT://pi1:9092", true),
             ("pi1", true),

@@ -20,9 +20,12 @@ pub fn operator_access_check(
     host: &HostName,
     source: Ipv4Addr,
 ) -> HostCheck {
-    let is_host = source.is_loopback() || facts.values().any(|one| one.addresses.contains(&source));
+    let is_host =
+        source.is_loopback() || facts.values().any(|host| host.addresses.contains(&source));
     let clients = firewall.clients_of(firewall.by_service.keys());
-    let is_client = clients.iter().any(|one| one.contains(&IpAddr::V4(source)));
+    let is_client = clients
+        .iter()
+        .any(|network| network.contains(&IpAddr::V4(source)));
 
     let seen = format!("your SSH connection comes from {source}");
     if is_host || is_client {

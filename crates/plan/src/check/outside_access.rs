@@ -11,10 +11,11 @@ use crate::render::context::RenderContext;
 
 use super::HostCheck;
 
-/// How many addresses are named in one line.
-const NAMED: usize = 3;
+/// The maximum number of addresses that are listed in one line.
+const MAX_LISTED_ADDRESSES: usize = 3;
 
-/// Warns of services that are open to outside clients, and of instances that those can't reach.
+/// Warns of services that are open to outside clients, and of instances that outside clients can't
+/// reach.
 pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
     let mut checks = Vec::new();
     for (name, service) in &context.cluster.services {
@@ -39,7 +40,8 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 spec.tls.is_some() && context.cluster.security.state.phase == SecurityPhase::Closed;
             if let Some(risk) = access.risk.as_ref().filter(|_| !is_protected) {
                 let endpoints = open.iter().filter_map(|member| member.outside.clone());
-                let endpoints = sdtd_model::text_for_people::join_first(endpoints, NAMED, ", ");
+                let endpoints =
+                    sdtd_model::text_for_people::join_first(endpoints, MAX_LISTED_ADDRESSES, ", ");
                 let found = format!("{name} is open to clients at {endpoints}: {risk}");
                 let help = "allow only addresses that you trust (in the firewall of the router or host), or use a VPN instead of `outside`";
                 let hosts: BTreeSet<&HostName> = open.iter().map(|m| &m.id.host).collect();

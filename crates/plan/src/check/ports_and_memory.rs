@@ -19,9 +19,12 @@ pub(super) fn port_checks(
     desired: &[DesiredInstance],
 ) -> Vec<HostCheck> {
     let mut taken = Vec::new();
-    for one in desired.iter().filter(|one| one.member.id.host == host.name) {
-        if !may_hold_ports(facts, &one.member.unit) {
-            taken.extend(taken_port_checks(context, host, facts, one));
+    for instance in desired
+        .iter()
+        .filter(|instance| instance.member.id.host == host.name)
+    {
+        if !may_hold_ports(facts, &instance.member.unit) {
+            taken.extend(taken_port_checks(context, host, facts, instance));
         }
     }
 
@@ -52,7 +55,7 @@ fn taken_port_checks(
         let Some(listener) = facts
             .listening
             .iter()
-            .find(|one| takes_port(one, host, *port))
+            .find(|listener| takes_port(listener, host, *port))
         else {
             continue;
         };
@@ -79,7 +82,8 @@ fn taken_port_checks(
     checks
 }
 
-/// Services listen on all addresses of a real host, and only on its own on a local one.
+/// Whether a listener conflicts with a port. Services bind all addresses on a real host, but only
+/// the host's own address on a local host.
 fn takes_port(listener: &ListeningPort, host: &Host, port: u16) -> bool {
     let address = listener.address.trim_start_matches("::ffff:");
     let is_on_all = matches!(address, "0.0.0.0" | "::" | "*");
@@ -93,7 +97,7 @@ pub(super) fn memory_check(
     host: &HostName,
     desired: &[DesiredInstance],
 ) -> HostCheck {
-    let here = desired.iter().map(|one| &one.member.id);
+    let here = desired.iter().map(|instance| &instance.member.id);
     let budget = memory_budget(context, host, here.filter(|id| &id.host == host));
 
     let mut parts = Vec::new();
@@ -105,18 +109,20 @@ pub(super) fn memory_check(
             id.service, id.role, part.heap_mb, part.overhead_mb
         ));
     }
-    let list = match parts.is_empty() {
-        true => String::new(),
-        false => format!(" ({})", parts.join(", ")),
+    let list = if parts.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", parts.join(", "))
     };
 
     let sum = budget.planned_mb;
     let room = budget.usable_mb;
     let total = budget.total_mb;
     let has_shrunk = budget.parts.iter().any(|part| part.usual_heap_mb.is_some());
-    let least = match has_shrunk && sum > room {
-        true => "at least ",
-        false => "",
+    let least = if has_shrunk && sum > room {
+        "at least "
+    } else {
+        ""
     };
     let found =
         format!("its instances need {least}{sum}M, and {room}M of its {total}M may be used{list}");

@@ -1,4 +1,5 @@
-//! Checks addresses that members store in their data: a router could change private ones later.
+//! Checks addresses that members store in their data: a router may reassign private addresses
+//! later.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! Tells users which step of security waits for them.
+//! Tells users which security step is waiting for their action.
 
 use sdtd_inventory::{ClusterSecurity, SecuritySwitch};
 use sdtd_model::error_code::ErrorCode;
@@ -26,13 +26,14 @@ pub fn pending_security_notes(security: &ClusterSecurity) -> Vec<Problem> {
         )),
         _ => Some(("the inventory wants another one", "run `sdtd deploy`")),
     };
-    let mut notes = Vec::from_iter(pending.map(|(cause, help)| {
+    let phase_note = pending.map(|(cause, help)| {
         Problem::new(
             ErrorCode::SecurityUnfinished,
             format!("security is in the phase `{phase}`: {cause}"),
         )
         .with_help(help)
-    }));
+    });
+    let mut notes: Vec<_> = phase_note.into_iter().collect();
 
     if let [old, new] = security.state.authorities.as_slice() {
         let cause = format!(

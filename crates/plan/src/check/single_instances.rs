@@ -1,4 +1,4 @@
-//! What holds for a role that can run alone, without the services that coordinate several members.
+//! Checks for roles that can run as a single instance, without a coordination service.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::input::PlanInput;
 use crate::placement::Placement;
 use crate::render::context::RenderContext;
 
-/// Says for each new instance that is the only one of its role what is not highly available.
+/// Returns a note on what is not highly available for each new instance that is alone in its role.
 pub(crate) fn single_instance_notes(
     context: &RenderContext<'_>,
     new_instances: &BTreeSet<InstanceId>,
@@ -52,7 +52,7 @@ pub(crate) fn uncoordinated_change_refusals(
     let changing = leaving.chain(&placement.joining).map(RoleRef::of_instance);
 
     let mut problems = Vec::new();
-    for role in BTreeSet::from_iter(changing) {
+    for role in changing.collect::<BTreeSet<_>>() {
         let spec = input.catalog.role_spec(&role.service, &role.role);
         if let Some(need) = spec.and_then(|spec| spec.scale.as_ref()?.needs.as_ref())
             && !input.cluster.services.contains_key(need)

@@ -13,17 +13,16 @@ use crate::render::context::RenderContext;
 use super::HostCheck;
 
 /// The name of the check for sudo's password.
-pub const SUDO: &str = "sudo";
+pub const SUDO_CHECK: &str = "sudo";
 /// The free space in MiB that a host needs before its first instance starts.
-const NEEDED_MB: u64 = 500;
+const MIN_FREE_MB: u64 = 500;
 /// The free space in MiB below which the disk check warns.
-const LITTLE_MB: u64 = 2048;
-/// The free space in MiB below which a disk is full. An instance that keeps crashing there may
-/// crash because of that.
-const FULL_MB: u64 = 16;
+const LOW_DISK_MB: u64 = 2048;
+/// The free space in MiB below which a disk counts as full, and may be the cause of a crash loop.
+const FULL_DISK_MB: u64 = 16;
 /// The highest `vm.swappiness` without a warning. Above it JVMs are swapped out, which makes their
 /// pauses long.
-const SWAPPINESS: u32 = 10;
+const MAX_SWAPPINESS: u32 = 10;
 
 /// Reports a host's system, and checks its disks. On SSH hosts it also checks systemd, names and
 /// swappiness.
@@ -48,7 +47,7 @@ pub(super) fn system_checks(
     let here = desired.iter().filter(|d| d.member.id.host == host.name);
     let units = here.filter_map(|d| facts.units.get(&d.member.unit));
     if context.placement.instances_on(&host.name).any(|_| true) {
-        all.extend(disk_checks(host, facts, least_free_mb(units)));
+        all.extend(disk_checks(host, facts, min_free_mb(units)));
     }
     all
 }
@@ -63,7 +62,7 @@ pub fn sudo_password_check(host: &HostName, user: &str) -> HostCheck {
         help += &format!(", or let `sdtd check --apply` add `{rule}` to sudoers");
     }
     let found = format!("sudo asks for the password of {user}");
-    HostCheck::pass(SUDO, host, found).warn(ErrorCode::SudoNeedsPassword, help)
+    HostCheck::pass(SUDO_CHECK, host, found).warn(ErrorCode::SudoNeedsPassword, help)
 }
 
 fn service_manager_check(host: &Host, facts: &HostFacts) -> HostCheck {
@@ -94,7 +93,7 @@ fn own_name_check(
 
     let fix = PreflightFix::for_own_name(context.cluster, name);
     let fix = fix.filter(|fix| fix.can_write(facts));
-    // Where others reach a host by that name, it must not be its loopback.
+    // If other hosts reach the host by this name, the name must not resolve to loopback.
     let line = match fix {
         Some(_) => format!("`127.0.1.1 {name}`"),
         None => format!("its real address and `{name}`"),
@@ -105,7 +104,7 @@ fn own_name_check(
     Some(check.warn(ErrorCode::NameNotResolved, help).with_fix(fix))
 }
 
-/// Fails if a host resolves the name by which others reach it to its own loopback.
+/// Fails if a host resolves its advertised name to loopback.
 fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     let address = facts.resolves.get(&host.address)?;
     let check = HostCheck::pass(
@@ -126,7 +125,7 @@ fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
 fn swappiness_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     let now = facts.swappiness?;
     let check = HostCheck::pass("swappiness", &host.name, format!("vm.swappiness is {now}"));
-    if now <= SWAPPINESS {
+    if now <= MAX_SWAPPINESS {
         return Some(check);
     }
 
@@ -137,26 +136,32 @@ fn swappiness_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
 
 /// Returns the free MiB below which the disk check fails. Where instances run already, little space
 /// must not stop a deploy, unless one of them keeps crashing on a full disk.
-fn least_free_mb<'a>(units: impl Iterator<Item = &'a UnitFact>) -> u64 {
-    let of_one = |unit: &UnitFact| if unit.is_crash_looping() { FULL_MB } else { 0 };
+fn min_free_mb<'a>(units: impl Iterator<Item = &'a UnitFact>) -> u64 {
+    let min_for_unit = |unit: &UnitFact| {
+        if unit.is_crash_looping() {
+            FULL_DISK_MB
+        } else {
+            0
+        }
+    };
     let running = units.filter(|unit| unit.active || unit.is_crash_looping());
-    running.map(of_one).max().unwrap_or(NEEDED_MB)
+    running.map(min_for_unit).max().unwrap_or(MIN_FREE_MB)
 }
 
-/// Checks the free space of each file system: fails below `least` MiB, and warns below 2 GiB.
-fn disk_checks(host: &Host, facts: &HostFacts, least: u64) -> Vec<HostCheck> {
+/// Checks the free space of each file system: fails below `min_mb` MiB, and warns below 2 GiB.
+fn disk_checks(host: &Host, facts: &HostFacts, min_mb: u64) -> Vec<HostCheck> {
     let mut checks = Vec::new();
     for (path, disk) in &facts.disks {
         let free = disk.free_mb;
         let found = format!("{free} of {} MiB are free below {path}", disk.total_mb);
         let check = HostCheck::pass("disk", &host.name, found);
 
-        checks.push(if free < least {
+        checks.push(if free < min_mb {
             check.fail(
                 ErrorCode::DiskTooFull,
-                format!("free at least {NEEDED_MB} MiB"),
+                format!("free at least {MIN_FREE_MB} MiB"),
             )
-        } else if free < LITTLE_MB {
+        } else if free < LOW_DISK_MB {
             let help = "free disk space, keep less data (`log.retention.bytes`), or put `data:` on \
                         a larger disk";
             check.warn(ErrorCode::DiskTooFull, help)
@@ -172,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_is_too_small_for_what_is_new_and_full_for_what_dies() {
+    fn min_free_space_applies_to_new_and_crash_looping_units() {
         let unit = |state: &str, restarts| UnitFact {
             active: state == "active",
             state: state.to_owned(),
@@ -180,12 +185,12 @@ mod tests {
             uptime_s: Some(5),
             ..UnitFact::default()
         };
-        let (runs, dies) = (unit("active", 0), unit("active", 3));
-        let least = |units: &[&UnitFact]| least_free_mb(units.iter().copied());
-        assert_eq!(least(&[]), NEEDED_MB);
-        assert_eq!(least(&[&unit("inactive", 0)]), NEEDED_MB);
+        let (runs, crash_looping) = (unit("active", 0), unit("active", 3));
+        let least = |units: &[&UnitFact]| min_free_mb(units.iter().copied());
+        assert_eq!(least(&[]), MIN_FREE_MB);
+        assert_eq!(least(&[&unit("inactive", 0)]), MIN_FREE_MB);
         assert_eq!(least(&[&runs, &unit("inactive", 0)]), 0);
-        assert_eq!(least(&[&runs, &dies]), FULL_MB);
-        assert_eq!(least(&[&unit("activating", 1)]), FULL_MB);
+        assert_eq!(least(&[&runs, &crash_looping]), FULL_DISK_MB);
+        assert_eq!(least(&[&unit("activating", 1)]), FULL_DISK_MB);
     }
 }

@@ -1,22 +1,22 @@
-//! Compares single things on a host with what they should be. Each is unchanged, or becomes a step.
+//! Compares individual resources on a host with their desired state. Each difference becomes a
+//! step.
 
 use sdtd_facts::HostFacts;
-use sdtd_plan_model::marked_block::read_marked_block;
-use sdtd_plan_model::{FolderClaim, Step, UnitChange};
+use sdtd_plan_model::{FolderClaim, Step, UnitChange, read_marked_block};
 
 use super::{DesiredFile, DesiredFolder};
 
-/// Collects the steps of a batch, and counts the things that need no change.
+/// Collects the steps of a batch, and counts the resources that need no change.
 #[derive(Debug, Default)]
 pub struct StepCollector {
     /// The steps in order.
     pub steps: Vec<Step>,
-    /// The number of things that need no change.
+    /// The number of resources that need no change.
     pub unchanged: usize,
 }
 
 impl StepCollector {
-    /// Adds a step if `changed` is true, else counts the thing as unchanged; returns `changed`.
+    /// Adds a step if `changed` is true, else counts the resource as unchanged; returns `changed`.
     fn push_if(&mut self, changed: bool, step: impl FnOnce() -> Step) -> bool {
         if changed {
             self.steps.push(step());
@@ -59,9 +59,10 @@ impl StepCollector {
             path: path.clone(),
             owner: owner.cloned(),
             mode: mode.clone(),
-            claim: match is_foreign {
-                true => FolderClaim::Borrowed,
-                false => *claim,
+            claim: if is_foreign {
+                FolderClaim::Borrowed
+            } else {
+                *claim
             },
         });
     }
@@ -89,7 +90,7 @@ impl StepCollector {
         })
     }
 
-    /// Adds a step if a marked block in a file of others differs. `None` removes the block.
+    /// Adds a step if a marked block in a foreign file differs. `None` removes the block.
     pub fn add_block(&mut self, facts: &HostFacts, path: &str, name: &str, after: Option<String>) {
         let text = facts
             .files

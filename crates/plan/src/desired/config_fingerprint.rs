@@ -15,8 +15,8 @@ use super::{DesiredFile, DesiredInstance};
 
 /// Returns the fingerprint of an instance's files.
 ///
-/// It is one line: the hash of all that requires a restart, that of all that requires a reload, the
-/// member lists, and the first hash without dynamic keys.
+/// The fingerprint is one line: the hash of the files that require a restart, the hash of the files
+/// that require a reload, the member lists, and the restart hash without dynamic keys.
 pub(crate) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> String {
     let all = files.iter().chain([unit]);
     let restart = hash_files(all.clone(), FileChangeAction::Restart, |_, _| false);
@@ -41,7 +41,7 @@ fn hash_files<'a>(
     action: FileChangeAction,
     left_out: impl Fn(&DynamicKeys, &str) -> bool,
 ) -> String {
-    let mut sum = Sha256::new();
+    let mut hasher = Sha256::new();
     for file in files.filter(|f| f.on_change == action) {
         let lists: Vec<&str> = file.member_list_lines().collect();
         let mut text = String::with_capacity(file.text.len());
@@ -51,16 +51,16 @@ fn hash_files<'a>(
             }
         }
 
-        // The lengths keep apart what would be the same bytes when joined.
+        // The length prefix keeps different splits of the same bytes from having the same hash.
         for part in [&file.path, &text] {
-            sum.update((part.len() as u64).to_le_bytes());
-            sum.update(part);
+            hasher.update((part.len() as u64).to_le_bytes());
+            hasher.update(part);
         }
     }
-    to_hex(&sum.finalize())[..16].to_owned()
+    to_hex(&hasher.finalize())[..16].to_owned()
 }
 
-/// Stands before the hash without dynamic keys in a fingerprint.
+/// The prefix that marks the hash without dynamic keys in a fingerprint.
 const STATIC_HASH_MARK: char = '~';
 
 /// Whether a line of a properties file sets a dynamic key.
@@ -109,16 +109,16 @@ impl ConfigFingerprint {
 /// How the configuration with which an instance started differs from the desired one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FingerprintDifference {
-    /// In nothing that requires a restart.
+    /// No difference requires a restart.
     Nothing,
-    /// Only in keys that a running instance accepts.
+    /// Only keys differ that a running instance accepts dynamically.
     DynamicKeys,
-    /// In other settings or files, too.
+    /// Other settings or files differ too.
     OtherSettings,
 }
 
-/// Compares what requires a restart. Member lists, and files that need only a reload, may differ
-/// even if the result is `Nothing`.
+/// Compares the parts of the running and desired fingerprints that require a restart. Member lists,
+/// and files that need only a reload, may differ even if the result is `Nothing`.
 pub(crate) fn compare_fingerprint(
     desired: &DesiredInstance,
     facts: &HostFacts,
@@ -165,7 +165,7 @@ fn static_hash_of_files(
 /// without dynamic keys. A cluster of an earlier version of sdtd then gets an empty plan.
 pub(crate) fn keep_earlier_fingerprint(text: String, now: Option<&FileFact>) -> String {
     let is_not_static_hash = |word: &&str| !word.starts_with(STATIC_HASH_MARK);
-    let less: Vec<&str> = text.split_whitespace().filter(is_not_static_hash).collect();
-    let now = now.filter(|now| now.text.split_whitespace().eq(less));
+    let old_format: Vec<&str> = text.split_whitespace().filter(is_not_static_hash).collect();
+    let now = now.filter(|now| now.text.split_whitespace().eq(old_format));
     now.map_or(text, |now| now.text.clone())
 }

@@ -1,4 +1,5 @@
-//! Tells a damaged file from another version of it. A damaged one is empty, truncated, or has NULs.
+//! Distinguishes a damaged file from another version of it. A damaged file is empty, truncated, or
+//! contains NULs.
 
 use sdtd_facts::{Facts, HostFacts, is_garbled};
 
@@ -54,7 +55,7 @@ pub(crate) fn has_torn_lines(text: &str) -> bool {
     is_garbled(text) || !(text.is_empty() || text.ends_with('\n'))
 }
 
-/// Whether a text is no JSON document.
+/// Whether a text is not valid JSON.
 pub(crate) fn is_invalid_json(text: &str) -> bool {
     serde_json::from_str::<serde_json::Value>(text).is_err()
 }

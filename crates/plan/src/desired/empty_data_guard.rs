@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_script_lets_pass_what_is_new_or_has_its_data() {
+    fn guard_fails_only_if_listed_directory_lost_its_data() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name).display().to_string();
         let id: InstanceId = "vault.shard@h1".parse().unwrap();

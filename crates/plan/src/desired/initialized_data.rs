@@ -24,7 +24,7 @@ use super::empty_data_guard::EmptyDataGuard;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InitializedData(BTreeSet<String>);
 
-/// Returns the lines of a list without those that damage has cut off or garbled.
+/// Returns the lines of a list, without truncated or garbled lines.
 fn intact_lines(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.split_inclusive('\n');
     let whole = lines.filter_map(|line| line.strip_suffix('\n'));
@@ -90,7 +90,7 @@ impl InitializedData {
 
     /// Returns an instance's folders that held data, and that are empty or no longer configured.
     ///
-    /// The folders of a running instance are not looked into.
+    /// The directories of a running instance are not inspected.
     #[must_use]
     pub fn lost_folders(&self, desired: &DesiredInstance, facts: &HostFacts) -> Vec<String> {
         let unit = facts.units.get(&desired.member.unit);
@@ -140,7 +140,7 @@ impl InitializedData {
         let desired: Vec<&DesiredInstance> = desired.collect();
         let started: BTreeSet<String> = desired
             .iter()
-            .map(|one| one.member.id.to_string())
+            .map(|instance| instance.member.id.to_string())
             .collect();
 
         let mut lines = self.0.clone();
@@ -148,7 +148,7 @@ impl InitializedData {
             line.split_once(' ')
                 .is_none_or(|(id, _)| !started.contains(id))
         });
-        for guard in desired.iter().flat_map(|one| &one.guards) {
+        for guard in desired.iter().flat_map(|instance| &instance.guards) {
             lines.insert(guard.list_line.clone());
         }
         Self(lines)

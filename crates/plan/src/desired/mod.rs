@@ -6,7 +6,7 @@
 
 pub(crate) mod compare;
 pub(crate) mod config_fingerprint;
-pub mod damage;
+pub(crate) mod damage;
 pub(crate) mod empty_data_guard;
 pub(crate) mod initialized_data;
 
@@ -26,21 +26,22 @@ pub struct DesiredFile {
     /// The template in the service's folder from which it was rendered; `None` for units and other
     /// files.
     pub template: Option<String>,
-    /// Its path on the host.
+    /// The file's path on the host.
     pub path: String,
-    /// Its text.
+    /// The file's content.
     pub text: String,
-    /// Its permissions, in octal.
+    /// The file's mode, in octal.
     pub mode: String,
     /// What a change of the file requires.
     pub on_change: FileChangeAction,
-    /// Whether sdtd writes it for itself only, such as a record. Plans hide it from users.
+    /// Whether the file is sdtd's own bookkeeping, such as a record. Plans hide such files from
+    /// users.
     pub is_internal: bool,
-    /// Whether it is written only as long as no instance of the role is known to have data.
+    /// Whether the file is written only as long as no instance of the role is known to have data.
     pub first_start_only: bool,
     /// The key whose value lists members. An instance may run with a list that has most of them.
     pub member_list: Option<String>,
-    /// The keys in it that a running instance accepts without a restart.
+    /// The file's keys that a running instance accepts without a restart.
     pub dynamic_keys: DynamicKeys,
 }
 
@@ -74,32 +75,32 @@ pub(crate) fn sdtd_file(path: String, text: String) -> DesiredFile {
 /// A folder that a host should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredFolder {
-    /// Its path on the host.
+    /// The directory's path on the host.
     pub path: String,
-    /// Its permissions, in octal.
+    /// The directory's mode, in octal.
     pub mode: String,
-    /// How the host's ledger records it.
+    /// How the host's ledger records the directory.
     pub claim: FolderClaim,
 }
 
 /// A hook that initializes an instance once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredInitStep {
-    /// Its name.
+    /// The step's name.
     pub name: String,
     /// The hook's path on the host.
     pub hook: String,
-    /// The file that marks it as done.
+    /// The marker file that records that the step has completed.
     pub marker: String,
-    /// Seconds it may take.
+    /// The hook's timeout in seconds.
     pub within: u64,
-    /// Whether each data folder needs it.
+    /// Whether each data directory needs the step.
     pub each_folder: bool,
-    /// Whether it runs only once all members are ready.
+    /// Whether the step runs only once all members are ready.
     pub after_start: bool,
-    /// The template of the file after whose change it is repeated.
+    /// The template of the file whose change makes the step run again.
     pub again_after: Option<String>,
-    /// Whether it is repeated although it was done before.
+    /// Whether the step runs again although it has completed before.
     pub again: bool,
 }
 
@@ -117,9 +118,9 @@ pub struct CertificatePaths {
 /// The TLS certificate that an instance should have. Without `spec`, its files are removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredCertificate {
-    /// Its files.
+    /// The paths of the TLS files.
     pub paths: CertificatePaths,
-    /// What it says; `None` in the security phase `plain`.
+    /// The certificate's attributes; `None` in the security phase `plain`.
     pub spec: Option<CertificateSpec>,
 }
 
@@ -128,36 +129,36 @@ pub struct DesiredCertificate {
 pub struct DesiredInstance {
     /// The instance as probes and drivers see it.
     pub member: InstanceView,
-    /// The folders that it needs.
+    /// The directories that the instance needs.
     pub dirs: Vec<DesiredFolder>,
-    /// The folders among them that hold users' data.
+    /// The directories in `dirs` that hold users' data.
     pub data: Vec<String>,
-    /// The guards that keep it from starting with empty data folders.
+    /// The guards that keep the instance from starting with empty data directories.
     pub guards: Vec<EmptyDataGuard>,
-    /// The files that it needs.
+    /// The files that the instance needs.
     pub files: Vec<DesiredFile>,
-    /// Its certificate; `None` if its role has no TLS, or the inventory no `security:`.
+    /// The instance's certificate; `None` if its role has no TLS, or the inventory no `security:`.
     pub certificate: Option<DesiredCertificate>,
-    /// Paths at which other versions of its service, or earlier inventories, have files.
+    /// Paths at which other versions of the service, or earlier inventories, have files.
     pub old_paths: BTreeSet<String>,
-    /// The systemd unit or the control script that runs it.
+    /// The systemd unit or the control script that runs the instance.
     pub unit: DesiredFile,
-    /// Its initialization steps.
+    /// The instance's initialization steps.
     pub init_steps: Vec<DesiredInitStep>,
-    /// The path and the text of the file with the fingerprint of its configuration.
+    /// The path and the content of the file with the fingerprint of the instance's configuration.
     pub fingerprint_file: (String, String),
-    /// Seconds it may take to stop.
+    /// The instance's stop timeout in seconds.
     pub stop_within: u64,
 }
 
 impl DesiredInstance {
-    /// Returns the instance's user for a file or folder that is among its data and logs, or that
-    /// others can't read. Everything else belongs to root.
+    /// Returns the instance's user for a path that is among its data and logs, or that is not
+    /// world-readable. Everything else belongs to root.
     pub(crate) fn owner_of(&self, path: &str, mode: &str) -> Option<&String> {
         let is_private = !mode.ends_with(['4', '5', '6', '7']);
         let mut folders = self.dirs.iter();
-        let is_data =
-            folders.any(|one| one.claim == FolderClaim::Tree && is_within(path, &one.path));
+        let is_data = folders
+            .any(|folder| folder.claim == FolderClaim::Tree && is_within(path, &folder.path));
         self.member.user.as_ref().filter(|_| is_private || is_data)
     }
 }
@@ -191,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    fn print(text: &str) -> String {
+    fn fingerprint_of(text: &str) -> String {
         let file = |text: &str, member_list: Option<&str>| DesiredFile {
             template: None,
             path: "/f".to_owned(),
@@ -207,20 +208,23 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_members_stands_beside_the_hashes() {
-        let (one, two) = (print("a=1\nat=x:1,y:2\n"), print("a=1\nat=x:1\n"));
+    fn member_list_is_appended_to_fingerprint_and_not_hashed() {
+        let (one, two) = (
+            fingerprint_of("a=1\nat=x:1,y:2\n"),
+            fingerprint_of("a=1\nat=x:1\n"),
+        );
         let hashes = |text: &str| text.split(' ').take(2).collect::<Vec<_>>().join(" ");
         assert!(one.ends_with(" at=x:1,y:2\n"), "{one}");
         assert_eq!(hashes(&one), hashes(&two));
-        assert_ne!(hashes(&one), hashes(&print("a=2\nat=x:1,y:2\n")));
+        assert_ne!(hashes(&one), hashes(&fingerprint_of("a=2\nat=x:1,y:2\n")));
         assert_eq!(
-            print("a=1\n").trim_end(),
-            hashes(&print("a=1\n")).trim_end()
+            fingerprint_of("a=1\n").trim_end(),
+            hashes(&fingerprint_of("a=1\n")).trim_end()
         );
     }
 
     #[test]
-    fn it_is_enough_to_know_more_than_half_of_those_that_there_are() {
+    fn knowing_a_majority_of_members_is_enough() {
         let few = |wanted: &str, running: &[&str]| {
             let running: Vec<String> = running.iter().map(ToString::to_string).collect();
             knows_too_few_members(&[wanted.to_owned()], &running)

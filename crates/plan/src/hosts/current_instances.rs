@@ -6,7 +6,7 @@ use sdtd_facts::{Facts, HostRecord};
 use sdtd_inventory::Cluster;
 use sdtd_model::id::InstanceId;
 
-/// Returns a recorded instance with its present host, in case its own was renamed or replaced.
+/// Returns a recorded instance's ID with its current host, following renames and replacements.
 #[must_use]
 pub(crate) fn current_instance(cluster: &Cluster, id: &InstanceId) -> InstanceId {
     let mut host = cluster.renamed.get(&id.host).unwrap_or(&id.host);
@@ -38,10 +38,10 @@ pub fn valid_records<'a>(
     cluster: &'a Cluster,
     facts: &'a Facts,
 ) -> impl Iterator<Item = &'a HostRecord> {
-    let counts = facts
+    let current = facts
         .iter()
         .filter(|(host, _)| !cluster.replaced.contains_key(*host));
-    counts.filter_map(|(_, facts)| facts.record.as_ref())
+    current.filter_map(|(_, facts)| facts.record.as_ref())
 }
 
 /// Returns the instances in a record with their numbers; each with its present host.

@@ -1,4 +1,4 @@
-//! The firewall's files on a host, and what they say. `operations/firewall.rs` writes them.
+//! The firewall's files on a host, and how to read them. `operations/firewall.rs` writes them.
 
 use tracing::debug;
 
@@ -8,27 +8,27 @@ use sdtd_model::id::HostName;
 
 use super::paths::HostPaths;
 
-/// The name of the firewall's unit, before that of the cluster.
+/// The prefix of the firewall's unit name; the cluster's name follows it.
 pub(crate) const FIREWALL_UNIT: &str = "sdtd-firewall-";
 /// The package of the distribution that has `nft`.
 pub(crate) const NFT_PACKAGE: &str = "nftables";
-/// Either shows that a host has `nft`. Predicted facts know only the second.
+/// Either path shows that a host has `nft`. Predicted facts contain only the second.
 pub(crate) const NFT_MARKERS: [&str; 2] = ["/usr/sbin/nft", "/var/lib/dpkg/info/nftables.md5sums"];
 
 /// The names of the firewall's parts on a host.
 pub(crate) struct FirewallPaths {
-    /// Its systemd unit, without a suffix.
+    /// The firewall's systemd unit, without a suffix.
     pub unit: String,
     pub unit_file: String,
-    /// The folder of all files below.
+    /// The directory that contains the firewall's other files.
     pub folder: String,
     pub script: String,
     pub rules: String,
-    /// A line for each host of the cluster: its name, and its addresses.
+    /// The file with a line for each host of the cluster: the host's name and its addresses.
     pub hosts: String,
     /// The [`Firewall`] from which the rules were made, as JSON.
     pub settings: String,
-    /// Exists if the files were loaded since their last change.
+    /// The marker file that exists if the firewall's files were loaded since their last change.
     pub marker: String,
 }
 
@@ -49,7 +49,8 @@ impl FirewallPaths {
         }
     }
 
-    /// Asks for the files in any case: a firewall that has left the inventory must be removed.
+    /// Adds the firewall's files to a facts request, even if the inventory has no firewall: a
+    /// firewall that was deleted from the inventory must be removed from the host.
     pub fn add_to_request(self, cluster: &Cluster, request: &mut FactsRequest) {
         request.paths.extend([
             self.folder,
@@ -77,7 +78,8 @@ impl FirewallPaths {
     }
 }
 
-/// Returns the networks that any host lets in now; `None` if a host of the cluster has no firewall.
+/// Returns the union of the networks that the hosts' firewalls currently allow; `None` if a host of
+/// the cluster has no firewall.
 pub(crate) fn deployed_firewall(cluster: &Cluster, facts: &Facts) -> Option<Firewall> {
     let mut widest = Firewall::default();
     for (name, facts) in facts.iter().filter(|(_, facts)| facts.record.is_some()) {

@@ -1,13 +1,13 @@
 //! What planning knows of a single host: its paths, its platform, its names, and its fixes.
 //!
-//! The records may name a host that was renamed or replaced since (`renamed.rs`). So whatever reads
-//! an instance from a record or a list takes its present host from `current_instances.rs`.
+//! The records may name a host that was renamed or replaced since (`renamed.rs`). So code that
+//! reads an instance from a record or a list resolves its current host with `current_instances.rs`.
 
-pub mod current_instances;
-pub mod firewall;
-pub mod paths;
-pub mod platform;
-pub mod preflight_fixes;
-pub mod renamed;
-pub mod role_moves;
-pub mod sudoers;
+pub(crate) mod current_instances;
+pub(crate) mod firewall;
+pub(crate) mod paths;
+pub(crate) mod platform;
+pub(crate) mod preflight_fixes;
+pub(crate) mod renamed;
+pub(crate) mod role_moves;
+pub(crate) mod sudoers;

@@ -1,15 +1,14 @@
-//! The paths of everything that sdtd uses on a host. Those of a local host lie below its root
-//! folder.
+//! The paths that sdtd uses on a host. On a local host, all paths are below its root directory.
 
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
 
-/// The end of the path of a host's record.
+/// The path suffix of a host's record.
 pub(crate) const RECORD: &str = "/record.json";
-/// The end of the path of a host's secrets.
+/// The path suffix of a host's secrets file.
 pub(crate) const SECRETS: &str = "/secrets.json";
 
-/// The end of the path of a host's ledger.
+/// The path suffix of a host's ledger.
 pub(crate) const LEDGER: &str = "/ledger";
 
 /// Whether a path is the folder itself or lies in it.
@@ -29,7 +28,7 @@ pub(crate) fn name_prefix(cluster: &Cluster) -> String {
 /// The paths that sdtd uses on one host for one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPaths {
-    /// The root folder of a local host, before every path; empty on a real host.
+    /// The root directory of a local host, prepended to every path; empty on a real host.
     pub root: String,
     cluster: ClusterName,
     /// The cluster's [`name_prefix`].
@@ -54,7 +53,7 @@ impl HostPaths {
         }
     }
 
-    /// Puts the root folder of a local host before a path; returns it unchanged for a real host.
+    /// Prepends the root directory of a local host to a path; returns it unchanged for a real host.
     #[must_use]
     pub fn on_host(&self, path: &str) -> String {
         format!("{}{path}", self.root)

@@ -1,9 +1,10 @@
-//! Determines the version of Python that a host has or will get, since wheels fit only one.
+//! Determines the Python version that a host has or will get, since wheels are built for a single
+//! version.
 
 use sdtd_facts::HostFacts;
-use sdtd_packages::wheels::{HostPlatform, USUAL_PYTHON};
+use sdtd_packages::{DEFAULT_PYTHON, HostPlatform};
 
-/// The version of Python in releases of Linux. It need not be installed yet.
+/// The Python version of each Linux release, which need not be installed on the host yet.
 const PYTHON_OF_RELEASE: [(&str, &str); 6] = [
     ("bullseye", "3.9"),  // Debian 11
     ("bookworm", "3.11"), // Debian 12
@@ -13,13 +14,13 @@ const PYTHON_OF_RELEASE: [(&str, &str); 6] = [
     ("resolute", "3.14"), // Ubuntu 26.04
 ];
 
-/// What the path of an interpreter has before its version.
-const INTERPRETER: &str = "/usr/bin/python";
+/// The path of a Python interpreter, without its version suffix.
+const INTERPRETER_PREFIX: &str = "/usr/bin/python";
 
 /// Returns the paths `/usr/bin/python3.9` to `3.18`, which are looked for on hosts, the oldest
 /// version first.
 pub(crate) fn python_interpreter_paths() -> impl Iterator<Item = String> {
-    (9..=18).map(|minor| format!("{INTERPRETER}3.{minor}"))
+    (9..=18).map(|minor| format!("{INTERPRETER_PREFIX}3.{minor}"))
 }
 
 /// Returns the code name of the release of Linux that has this version of Python, such as `3.13`.
@@ -29,8 +30,8 @@ pub fn release_with_python(version: &str) -> Option<&'static str> {
     releases.find_map(|(release, python)| (python == version).then_some(release))
 }
 
-/// Returns a host's architecture and its version of Python: that of its release of Linux, else the
-/// oldest installed one, else the usual one.
+/// Returns a host's architecture and Python version: the version of its Linux release, else the
+/// oldest installed version, else the default.
 #[must_use]
 pub fn host_platform(facts: &HostFacts) -> HostPlatform {
     let mut releases = PYTHON_OF_RELEASE.into_iter();
@@ -38,8 +39,8 @@ pub fn host_platform(facts: &HostFacts) -> HostPlatform {
     let installed = python_interpreter_paths().find(|path| facts.markers.contains(path));
     let python_version = match (of_release, &installed) {
         (Some((_, version)), _) => version,
-        (None, Some(path)) => path.trim_start_matches(INTERPRETER),
-        (None, None) => USUAL_PYTHON,
+        (None, Some(path)) => path.trim_start_matches(INTERPRETER_PREFIX),
+        (None, None) => DEFAULT_PYTHON,
     };
     HostPlatform {
         arch: facts.arch,
@@ -53,9 +54,9 @@ mod tests {
     use sdtd_model::id::CpuArchitecture;
 
     #[test]
-    fn the_release_decides_before_what_is_installed() {
+    fn release_takes_precedence_over_installed_python() {
         let mut facts = HostFacts::bare("pi1", CpuArchitecture::Aarch64, 1024);
-        assert_eq!(host_platform(&facts).python_version, USUAL_PYTHON);
+        assert_eq!(host_platform(&facts).python_version, DEFAULT_PYTHON);
         facts.markers.insert("/usr/bin/python3.14".to_owned());
         assert_eq!(host_platform(&facts).python_version, "3.14");
         facts.release = "bookworm".to_owned();

@@ -4,8 +4,7 @@ use serde::Serialize;
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host};
-use sdtd_plan_model::marked_block::read_marked_block;
-use sdtd_plan_model::{FolderClaim, Step};
+use sdtd_plan_model::{FolderClaim, Step, read_marked_block};
 
 /// The kernel setting for swapping.
 const SWAPPINESS: &str = "vm.swappiness";
@@ -43,8 +42,9 @@ pub enum PreflightFix {
 impl PreflightFix {
     /// Returns the fix that maps a host's name to its loopback.
     ///
-    /// `None` if the inventory has the name as an address, since others would then find the
-    /// loopback too, or if it has more than letters, digits, dashes and dots.
+    /// Returns `None` if the inventory uses the name as an address, since other hosts would then be
+    /// given the loopback too, or if the name contains anything but letters, digits, dashes and
+    /// dots.
     #[must_use]
     pub fn for_own_name(cluster: &Cluster, name: &str) -> Option<Self> {
         let is_reached = |host: &Host| host.address.eq_ignore_ascii_case(name);
@@ -65,8 +65,8 @@ impl PreflightFix {
         ]
     }
 
-    /// Whether the fix can write its marked block: not if the present one lacks its begin or end
-    /// mark.
+    /// Whether the fix can write its marked block. It can't if the existing block lacks its begin
+    /// or end mark.
     #[must_use]
     pub fn can_write(&self, facts: &HostFacts) -> bool {
         let [swappiness, own_name] = Self::block_locations();

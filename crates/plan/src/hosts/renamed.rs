@@ -1,9 +1,9 @@
 //! Hosts that have a new name in the inventory.
 //!
-//! A host's own record says what it was called. If the inventory no longer has that name, and no
-//! other host has such a record, it is the same host under a new name. Everything that is recorded
-//! under the old name is then read under the new one, and the next deploy records that. Data,
-//! numbers and addresses stay.
+//! A host's own record holds its previous name. If the inventory no longer has that name, and no
+//! other host's record claims it, the host was renamed. Everything that is recorded under the old
+//! name is then read under the new one, and the next deploy records the rename. Data, numbers and
+//! addresses are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -189,8 +189,8 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// A cluster with these hosts in its inventory, and for each what its own record calls it. All records know the
-    /// hosts `a` and `b`.
+    /// Builds a cluster from pairs of a host's name in the inventory and its name in its own
+    /// record. All records list the hosts `a` and `b`.
     fn world(hosts: &[(&str, &str)]) -> (Cluster, Facts) {
         let host = |text: &str| Host {
             name: name(text),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_renamed_if_the_inventory_has_its_old_name_no_more() {
+    fn host_is_renamed_if_old_name_left_inventory() {
         assert_eq!(renamed(&[("a", "a"), ("b", "b")]), "");
         assert_eq!(renamed(&[("a", "a"), ("node2", "b")]), "b>node2");
         assert_eq!(
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_was_out_of_reach_still_has_the_old_name_in_its_record() {
+    fn rename_applies_to_record_of_host_that_was_unreachable() {
         let (mut cluster, mut facts) = world(&[("a", "a"), ("node2", "node2")]);
         let own = facts.get_mut(&name("node2")).unwrap();
         own.record.as_mut().unwrap().renamed = BTreeMap::from([(name("b"), name("node2"))]);
@@ -325,7 +325,7 @@ mod tests {
         assert!(has_instances(record, &name("node2")) && !has_instances(record, &name("b")));
         assert!(
             describe_renamed_hosts(&cluster, &facts).is_empty(),
-            "it was told"
+            "the rename was already reported"
         );
     }
 

@@ -5,18 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_facts::{FileFact, HostFacts};
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan_model::move_records::parse_move_records;
-use sdtd_plan_model::{ResourceChange, RoleRef};
+use sdtd_plan_model::{ResourceChange, RoleRef, parse_move_records};
 
 use super::current_instances;
 use super::paths::HostPaths;
 
-/// What an interrupted run had begun for a role.
+/// The data moves that an interrupted run had started for a role.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InterruptedMoves {
     /// The moves in order.
     pub changes: Vec<ResourceChange>,
-    /// What restores the data of members that start empty.
+    /// The changes that restore the data of members that start empty.
     pub refill: Vec<ResourceChange>,
     /// The members that start empty.
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
@@ -75,7 +74,7 @@ fn add_missing(known: &mut Vec<ResourceChange>, more: Vec<ResourceChange>) {
 }
 
 /// Returns the stopped instances that an interrupted run was about to start empty.
-/// Files in their folders are no data yet.
+/// Files in their directories don't count as data yet.
 #[must_use]
 pub fn instances_to_reinitialize(
     cluster: &Cluster,

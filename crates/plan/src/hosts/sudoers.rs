@@ -8,8 +8,8 @@ use sdtd_plan_model::{Batch, Step};
 /// The login users of the hosts whose sudo asks for a password.
 pub type SudoUsers = BTreeMap<HostName, String>;
 
-/// Returns the line for sudoers; `None` for a name that would need quoting, or be taken for an
-/// alias.
+/// Returns the sudoers line for a user; `None` for a name that would need quoting, or be parsed as
+/// an alias.
 #[must_use]
 pub fn sudoers_rule(user: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');

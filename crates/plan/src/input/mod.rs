@@ -1,11 +1,11 @@
-//! Everything from which a plan is made, and the reasons why there may be none.
+//! The planner's input, and the errors that prevent a plan.
 //!
-//! The planner asks nobody: all that it needs is in [`PlanInput`]. So the same input gives the same
-//! plan, and a hash of it shows when a saved plan is outdated (`plan_basis.rs`).
+//! The planner does no I/O: everything that it needs is in [`PlanInput`]. So the same input gives
+//! the same plan, and a hash of the input shows when a saved plan is outdated (`plan_basis.rs`).
 
 pub(crate) mod plan_basis;
-pub mod plan_options;
-pub mod roll_options;
+pub(crate) mod plan_options;
+pub(crate) mod roll_options;
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,9 @@ use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_inventory::Cluster;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::ResourceChange;
-use sdtd_plan_model::connector_model::ConnectorsByService;
-use sdtd_plan_model::dynamic_config::DriftByInstance;
-use sdtd_plan_model::job_model::JobsByEngine;
-use sdtd_plan_model::move_records::MovesByRole;
+use sdtd_plan_model::{
+    ConnectorsByService, DriftByInstance, JobsByEngine, MovesByRole, ResourceChange,
+};
 
 use crate::input::plan_options::PlanOptions;
 use crate::packages::{HostPackage, PackageOffers};
@@ -46,15 +44,15 @@ pub struct PlanInput<'a> {
     pub moves: &'a MovesByRole,
     /// What the plan does besides following the inventory.
     pub options: &'a PlanOptions,
-    /// A text that is unique to this cluster: generated values are derived from it at the first
+    /// A seed that is unique to this cluster: generated values are derived from it at the first
     /// deploy.
     pub seed: &'a str,
     /// The change of a migrated setting that this part of the plan makes.
     pub transition: Option<&'a SettingTransition>,
     /// The dynamic configuration drift of running instances.
     pub live: &'a DriftByInstance,
-    /// The heap sizes at the end of the plan, for a part of it in which some instances do not exist
-    /// yet.
+    /// The heap sizes at the end of the plan, for use in a stage in which some instances do not
+    /// exist yet.
     pub heaps: Option<&'a HeapSizes>,
 }
 
@@ -65,8 +63,8 @@ static NO_PACKAGES: PackageOffers = PackageOffers::new();
 pub(crate) static NO_DRIFT: DriftByInstance = DriftByInstance::new();
 
 impl<'a> PlanInput<'a> {
-    /// Creates the input for a plan that follows the inventory, without packages, answers of
-    /// drivers or a random seed.
+    /// Creates the input for a plan that follows the inventory, without packages, driver responses
+    /// or a random seed.
     #[must_use]
     pub fn of_facts(
         cluster: &'a Cluster,
@@ -90,13 +88,13 @@ impl<'a> PlanInput<'a> {
         }
     }
 
-    /// Returns the hosts that the inventory lists and that did not answer, in its order.
+    /// Returns the inventory's hosts that did not respond, in inventory order.
     pub(crate) fn unreachable_hosts(self) -> impl Iterator<Item = &'a HostName> {
         let names = self.cluster.listed_hosts().map(|(name, _)| name);
         names.filter(move |name| !self.facts.contains_key(*name))
     }
 
-    /// Returns the records of all reachable hosts, also of replaced ones.
+    /// Returns the records of all reachable hosts, including replaced hosts.
     pub(crate) fn records(self) -> impl Iterator<Item = &'a HostRecord> {
         self.facts.values().filter_map(|host| host.record.as_ref())
     }
@@ -127,9 +125,10 @@ pub enum PlanError {
 
 /// Fails with [`PlanError::Refused`] unless there are no problems.
 pub(crate) fn refuse_if_any(problems: Vec<Problem>) -> Result<(), PlanError> {
-    match problems.is_empty() {
-        true => Ok(()),
-        false => Err(PlanError::Refused(problems)),
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(PlanError::Refused(problems))
     }
 }
 
@@ -151,7 +150,7 @@ impl<'a> From<PlanInput<'a>> for HeapInput<'a> {
     }
 }
 
-/// The change of a migrated setting from one value to the next, and what that needs.
+/// The change of a migrated setting from one value to the next, with its gate and undo hook.
 #[derive(Debug, Clone)]
 pub struct SettingTransition {
     /// The service.

@@ -8,14 +8,14 @@ use crate::hosts::preflight_fixes::PreflightFix;
 
 use super::PlanInput;
 
-/// Hashes what a plan is made from, without what changes by itself, such as clocks and free space.
+/// Hashes the inputs of a plan, without volatile facts such as clocks and free space.
 pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
-    let mut sum = Sha256::new();
+    let mut hasher = Sha256::new();
     let mut add_to_hash =
-        |value: serde_json::Result<Vec<u8>>| sum.update(value.unwrap_or_default());
+        |value: serde_json::Result<Vec<u8>>| hasher.update(value.unwrap_or_default());
     add_to_hash(serde_json::to_vec(input.cluster));
 
-    // Only `check` looks into these.
+    // Only `check` reads these files.
     let checked = PreflightFix::block_locations().map(|(path, _)| path);
     for (name, facts) in input.facts {
         let mut stable = facts.clone();
@@ -42,7 +42,7 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
         add_to_hash(serde_json::to_vec(service));
     }
 
-    // Without drift, the hash equals that of earlier sdtd versions, which did not look for drift.
+    // Without drift, the hash equals that of earlier sdtd versions, which did not detect drift.
     let live: Vec<_> = input.live.iter().collect();
     if !live.is_empty() {
         add_to_hash(serde_json::to_vec(&live));
@@ -50,7 +50,8 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
 
     for (engine, jobs) in input.jobs {
         for (name, job) in jobs.iter().flatten() {
-            // An active job goes from starting to running and back by itself.
+            // An active job alternates between starting and running by itself, so only end states
+            // are hashed.
             let end_state = Some(job.status.state).filter(|state| !state.is_active());
             add_to_hash(serde_json::to_vec(&(engine, name, &job.record, end_state)));
         }
@@ -58,5 +59,5 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
     for connector in input.connectors.values().flatten().flatten() {
         add_to_hash(serde_json::to_vec(&(&connector.name, &connector.config)));
     }
-    to_hex(&sum.finalize())
+    to_hex(&hasher.finalize())
 }

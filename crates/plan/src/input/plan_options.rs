@@ -11,7 +11,7 @@ use super::roll_options::RollOptions;
 pub struct PlanOptions {
     /// Instances that lost their data and are to start empty.
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
-    /// Topics whose partitions may start empty where such an instance had their only replica.
+    /// Topics whose partitions may start empty if a reinitialized instance had their only replica.
     pub accepted_losses: BTreeSet<String>,
     /// Services that have left the inventory and whose data are to be deleted.
     pub data_to_delete: BTreeSet<ServiceName>,
@@ -32,10 +32,10 @@ pub struct PlanOptions {
 /// How far a plan goes with a change of security.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum SecurityAction {
-    /// Nothing: it stops before any step that would lock out a program.
+    /// The plan stops before any step that would lock out a client.
     #[default]
     FollowInventory,
-    /// It goes on to the last phase: `closed`, or `plain` with `security: off`.
+    /// The plan continues to the last phase: `closed`, or `plain` with `security: off`.
     FinalizePhase,
     /// Instances trust a new authority as well.
     TrustNewAuthority,

@@ -41,7 +41,11 @@ impl RollOptions {
 
 /// Refuses `--max-unavailable` for unknown roles, and where a quorum would lose its majority.
 #[must_use]
-pub fn refusals(plan: &Plan, catalog: &Catalog, roll_options: &RollOptions) -> Vec<Problem> {
+pub fn roll_option_refusals(
+    plan: &Plan,
+    catalog: &Catalog,
+    roll_options: &RollOptions,
+) -> Vec<Problem> {
     if roll_options.width.is_none() && roll_options.widths.is_empty() {
         return Vec::new();
     }
@@ -52,7 +56,7 @@ pub fn refusals(plan: &Plan, catalog: &Catalog, roll_options: &RollOptions) -> V
             .view
             .roles
             .iter()
-            .any(|one| one.role.to_string() == *name)
+            .any(|view| view.role.to_string() == *name)
         {
             let cause = format!("--max-unavailable {name}: there is no such role");
             let help = "roles are named `service.role`, as `sdtd status` shows them";
@@ -70,14 +74,14 @@ pub fn refusals(plan: &Plan, catalog: &Catalog, roll_options: &RollOptions) -> V
             .role_spec(&role.service, &role.role)
             .is_some_and(|spec| matches!(spec.count, CountRule::Key { odd: true, .. }));
         let members = plan.view.members_of_role(role).count();
-        let most = (members.saturating_sub(1) / 2).max(1);
-        if is_quorum && usize::from(width) > most {
+        let max_down = (members.saturating_sub(1) / 2).max(1);
+        if is_quorum && usize::from(width) > max_down {
             let cause = format!(
                 "{role} would have no majority with {width} of {members} members down; at most \
-                 {most} may be down at once"
+                 {max_down} may be down at once"
             );
             let help = format!(
-                "use `--max-unavailable {role}={most}`, or leave out the option to restart one at \
+                "use `--max-unavailable {role}={max_down}`, or leave out the option to restart one at \
                  a time"
             );
             refused.push(Problem::new(ErrorCode::MajorityAtRisk, cause).with_help(help));
@@ -92,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_said_of_a_role_counts_more_than_what_is_said_of_all_and_is_never_none() {
+    fn role_width_overrides_global_width_and_defaults_to_one() {
         let role = |name: &str| RoleRef {
             service: name.parse().unwrap(),
             role: "node".parse().unwrap(),

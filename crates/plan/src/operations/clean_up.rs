@@ -19,7 +19,7 @@ use super::jobs::is_kept_for_jobs;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds an operation that waits for all that are scheduled before it.
+/// Adds an operation that waits for all operations scheduled before it.
 pub(crate) fn push_final_operation(
     kind: OperationKind,
     title: &str,
@@ -32,8 +32,7 @@ pub(crate) fn push_final_operation(
 
 /// Adds the operation that removes the hosts' lists of unfinished moves.
 pub(crate) fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
-    let has_moves =
-        !sdtd_plan_model::move_records::format_move_records(stage.input.moves).is_empty();
+    let has_moves = !sdtd_plan_model::format_move_records(stage.input.moves).is_empty();
 
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
@@ -51,14 +50,14 @@ pub(crate) fn push_move_record_removal(stage: &StageContext<'_>, found: &mut Fou
     push_final_operation(kind, "mark the data moves as finished", batches, found);
 }
 
-/// What the records and the lists of data folders are at the end of a stage.
+/// The contents of the records and of the lists of data directories at the end of a stage.
 #[derive(Clone, Copy)]
 pub struct FinalRecordUpdate<'a> {
     /// The title of the operation.
     pub title: &'a str,
     /// The records that the hosts got at the beginning of the stage.
     pub first_records: &'a RecordTexts,
-    /// The records that they should have at its end.
+    /// The records that the hosts should have at the end of the stage.
     pub last_records: &'a RecordTexts,
     /// The folders that hold data, including those of leaving instances.
     pub initialized_data: &'a InitializedData,
@@ -79,8 +78,8 @@ pub(crate) fn push_final_records(
     } = update;
 
     let mut remaining = initialized_data.clone();
-    for one in stage.leaving {
-        remaining = remaining.without_instance(&one.member.id);
+    for instance in stage.leaving {
+        remaining = remaining.without_instance(&instance.member.id);
     }
     let remaining = remaining.to_text();
 
@@ -141,7 +140,7 @@ fn is_named_in_files(stage: &StageContext<'_>, host: &HostName, path: &str) -> b
     stage
         .desired
         .iter()
-        .filter(|one| &one.member.id.host == host)
-        .flat_map(|one| one.files.iter().chain([&one.unit]))
+        .filter(|instance| &instance.member.id.host == host)
+        .flat_map(|instance| instance.files.iter().chain([&instance.unit]))
         .any(|file| file.text.contains(path))
 }

@@ -1,8 +1,9 @@
-//! What the plans of `start`, `stop`, `restart`, `maintain`, `destroy` and `check --apply` share.
+//! Code shared by the plans of `start`, `stop`, `restart`, `maintain`, `destroy` and
+//! `check --apply`.
 //!
-//! These commands do what they are told instead of following the inventory. So they compare no
-//! files, and have no stages. Their operations go through the same scheduler as those of a deploy,
-//! but never overlap: each waits for the one before it.
+//! These commands are imperative: they do not converge on the inventory. So they compare no files,
+//! and have no stages. Their operations go through the same scheduler as those of a deploy, but run
+//! strictly in sequence.
 
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleRef, Step, UnitChange, Wave};
 
@@ -22,7 +23,8 @@ pub(super) fn plan_of_operations(
     Plan::new(plan_basis(input), view, waves)
 }
 
-/// Creates an operation that waits for the one before it. `position` orders those of one section.
+/// Creates an operation that waits for the previous operation. `position` orders the operations
+/// within a section.
 pub(super) fn operation_in_turn(kind: OperationKind, position: usize, wave: Wave) -> Operation {
     Operation {
         position: [position, 0],

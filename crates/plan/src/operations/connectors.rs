@@ -1,20 +1,19 @@
 //! Compares the inventory's connectors with the deployed ones. See `docs/design/connectors.md`.
 //!
-//! 1. Those that left the inventory are removed before all other changes, while the workers still
-//!    have their secrets and plugins.
+//! 1. Connectors that left the inventory are removed before all other changes, while the workers
+//!    still have their secrets and plugins.
 //! 2. The others are created, changed or restarted after all other changes, so after their topics.
-//! 3. A connector that somebody else has created is left alone.
+//! 3. A connector that was not created by sdtd is left alone.
 
 use std::collections::BTreeSet;
 
 use sdtd_model::DesiredConnector;
 use sdtd_model::id::{ConnectorName, ServiceName};
-use sdtd_plan_model::connector_model::{ConnectorAction, ConnectorChange, ConnectorState};
-use sdtd_plan_model::{ClusterView, Wave};
+use sdtd_plan_model::{ClusterView, ConnectorAction, ConnectorChange, ConnectorState, Wave};
 
 use crate::input::PlanInput;
 
-/// Returns the wave that removes connectors, if any has to go.
+/// Returns the wave that removes connectors, if any must be removed.
 pub(crate) fn connector_removal_waves(input: PlanInput<'_>) -> Vec<Wave> {
     let mut changes = Vec::new();
     for (service, deployed) in input.connectors {
@@ -33,7 +32,7 @@ pub(crate) fn connector_removal_waves(input: PlanInput<'_>) -> Vec<Wave> {
     waves_of_changes(input, "remove connectors", changes)
 }
 
-/// Returns the wave that creates, changes and restarts connectors, if any needs that.
+/// Returns the wave that creates, changes and restarts connectors, if any connector needs it.
 pub(crate) fn connector_change_waves(input: PlanInput<'_>, view: &ClusterView) -> Vec<Wave> {
     let mut changes = Vec::new();
     for (service, deployed) in input.connectors {
@@ -52,7 +51,7 @@ pub(crate) fn connector_change_waves(input: PlanInput<'_>, view: &ClusterView) -
         }
     }
 
-    // Like all else on a host that is off, they wait until it is back.
+    // If all workers of a service are unreachable, its changes are deferred until one is back.
     changes.retain(|change| {
         let mut workers = view.instances_of_service(&change.service);
         workers.any(|worker| view.is_host_reachable(worker))
@@ -60,7 +59,8 @@ pub(crate) fn connector_change_waves(input: PlanInput<'_>, view: &ClusterView) -
     waves_of_changes(input, "connectors", changes)
 }
 
-/// Says how a connector gets its settings; `None` if it has them, and has not failed.
+/// Describes the change that gives a connector its desired config; `None` if the connector has that
+/// config already and has not failed.
 fn describe_change(
     input: PlanInput<'_>,
     name: &ConnectorName,
@@ -72,7 +72,7 @@ fn describe_change(
                 "create or change connector {name}, if it needs that"
             ));
         }
-        Some(Some(all)) => all.iter().find(|one| one.name == name.as_str()),
+        Some(Some(all)) => all.iter().find(|connector| connector.name == name.as_str()),
         None => None,
     };
     let Some(deployed) = deployed else {
@@ -84,11 +84,11 @@ fn describe_change(
         ));
     };
 
-    let keys = BTreeSet::from_iter(present.keys().chain(wanted.config.keys()));
+    let keys: BTreeSet<_> = present.keys().chain(wanted.config.keys()).collect();
     let changed = keys
         .into_iter()
         .filter(|key| present.get(*key) != wanted.config.get(*key));
-    let changed = Vec::from_iter(changed.map(String::as_str));
+    let changed: Vec<_> = changed.map(String::as_str).collect();
     if !changed.is_empty() {
         return Some(format!("change connector {name}: {}", changed.join(", ")));
     }

@@ -1,7 +1,7 @@
 //! Keeps the hosts' lists of the folders that hold data.
 //!
 //! All hosts keep the same list, since a replaced host has lost its own. Several operations change
-//! it, each starting from what the one before it left.
+//! the list, each starting from the result of the previous operation.
 
 use std::collections::BTreeMap;
 
@@ -56,8 +56,8 @@ impl<'a> DataFolderLists<'a> {
         }
     }
 
-    /// Drops an instance from its host's list, just before the last step, which is its start.
-    /// Otherwise its unit would refuse to start without its data.
+    /// Drops an instance from its host's list, just before the last step, which starts the
+    /// instance. Otherwise the unit would refuse to start without its data.
     pub(super) fn remove_before_start(
         &mut self,
         id: &InstanceId,
@@ -101,7 +101,7 @@ pub(crate) fn push_data_folder_records(
         ..Wave::default()
     };
     let title = format!("remember where {} keeps its data", role.role);
-    // One after another, since they write the same file.
+    // These operations run in sequence, since they write the same file.
     let after = [
         Dependency::Service(role.role.service.clone()),
         Dependency::AllDataRecords,

@@ -12,16 +12,19 @@ impl RoleContext<'_> {
         let Some(moves) = self.data_moves() else {
             return;
         };
-        let title = match moves.changes.is_empty() {
-            true => format!("restore data of {}", self.role),
-            false => format!("move data of {}", self.role),
+        let title = if moves.changes.is_empty() {
+            format!("restore data of {}", self.role)
+        } else {
+            format!("move data of {}", self.role)
         };
 
-        // Joining members get their data before the others restart, whose new settings may want
-        // more replicas. Leaving members hand theirs over afterwards, when the others want fewer.
-        let kind = match self.leaving_members().is_empty() {
-            true => OperationKind::MoveDataToMembers,
-            false => OperationKind::MoveDataFromMembers,
+        // Joining members get their data before the other members restart, whose new settings may
+        // require more replicas. Leaving members hand over their data after that restart, when
+        // fewer replicas are required.
+        let kind = if self.leaving_members().is_empty() {
+            OperationKind::MoveDataToMembers
+        } else {
+            OperationKind::MoveDataFromMembers
         };
 
         let wave = Wave {

@@ -1,8 +1,8 @@
 //! The operations of `sdtd destroy`, and the steps that remove the cluster from one host.
 //!
 //! 1. Services that have left the inventory stop first, then all others, as `sdtd stop` does it.
-//! 2. Hosts that the inventory no longer lists are cleaned before the others. Only the records of
-//!    the others tell of them, so an interrupted run could not find them again otherwise.
+//! 2. Hosts that the inventory no longer lists are cleaned first. They are known only from the
+//!    records of the listed hosts, so an interrupted run could not find them again otherwise.
 //! 3. Only what a host's ledger lists is removed, and nothing that another cluster claims too.
 
 use std::collections::BTreeSet;
@@ -11,8 +11,7 @@ use tracing::debug;
 
 use sdtd_facts::{HostFacts, Ledger};
 use sdtd_inventory::Host;
-use sdtd_plan_model::marked_block::read_marked_block;
-use sdtd_plan_model::{Batch, Plan, Step, UnitChange, ledger_removals};
+use sdtd_plan_model::{Batch, Plan, Step, UnitChange, ledger_removals, read_marked_block};
 
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::PlanInput;
@@ -27,15 +26,15 @@ use super::service_removal::{self, UNIT_STATE_FILES};
 use super::start_stop::{InstanceSelection, cluster_units, push_stops};
 use super::{FoundOperations, OperationKind};
 
-/// Seconds in which an instance has to stop if its data are deleted right after.
-const END_WITHIN: u64 = 30;
+/// The stop timeout, in seconds, of an instance whose data are deleted right afterwards.
+const MAX_STOP_TIMEOUT: u64 = 30;
 
 /// Whether the data of a destroyed cluster are deleted or kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataRemoval {
-    /// They are deleted.
+    /// The data are deleted.
     Delete,
-    /// They stay, with the record of what they belong to.
+    /// The data are kept, with the record that says what they belong to.
     Keep,
 }
 
@@ -58,9 +57,10 @@ pub fn plan_destroy(input: PlanInput<'_>, removal: DataRemoval) -> Plan {
     let mut with_leaving = view.clone();
     with_leaving.members.extend(view.leaving.iter().cloned());
     if removal == DataRemoval::Delete {
-        // An instance may wait for peers that have stopped already. Its data go anyway.
+        // An instance may hang waiting for peers that have stopped already. Its data are deleted
+        // anyway, so the stop timeout is shortened.
         for role in &mut with_leaving.roles {
-            role.stop_within = role.stop_within.min(END_WITHIN);
+            role.stop_within = role.stop_within.min(MAX_STOP_TIMEOUT);
         }
     }
     push_stops(
@@ -98,7 +98,7 @@ pub(crate) fn push_leaving_host_cleanup(batches: Vec<Batch>, found: &mut FoundOp
 }
 
 /// Returns the batch that removes the cluster from a host; `None` if the host is unreachable, or
-/// has nothing of it.
+/// there is nothing to remove.
 pub(crate) fn removal_batch(
     input: PlanInput<'_>,
     host: &Host,
@@ -114,9 +114,10 @@ pub(crate) fn removal_batch(
     };
 
     let steps = removal_steps(input, host, facts, ledger, removal == DataRemoval::Keep);
-    let because = match host.leaving {
-        true => "the host is no longer in the inventory",
-        false => "the cluster is being destroyed",
+    let because = if host.leaving {
+        "the host is no longer in the inventory"
+    } else {
+        "the cluster is being destroyed"
     };
     (!steps.is_empty()).then(|| Batch {
         host: host.name.clone(),
@@ -151,7 +152,8 @@ fn removal_steps(
     steps.extend(firewall_removal(input.cluster, host, facts));
     steps.extend(profile_block_removal(paths, facts, ledger));
 
-    // Data are named before they go, also where they lie in a folder that goes as a whole.
+    // Data directories get their own removal steps, so that the plan names them even if a parent
+    // directory is removed as a whole.
     for folder in &data {
         if !keep_data && ledger.owns_path(folder) && !is_shared(facts, folder) {
             steps.push(Step::Remove {
@@ -191,14 +193,15 @@ fn removal_steps(
     if !steps.is_empty() {
         steps.extend(sdtd_folder_removals(paths, facts));
     }
-    // Folders above sdtd's own can only go once those are gone.
+    // The parents of sdtd's own directories can only be removed after those directories.
     if !keep_data {
         steps.extend(above_sdtd_folders);
     }
     steps
 }
 
-/// An earlier version let two clusters claim the same path. It stays with the other one.
+/// Whether another cluster claims a path too, which an earlier version of sdtd allowed. Such a path
+/// is left to the other cluster.
 fn is_shared(facts: &HostFacts, path: &str) -> bool {
     let mut neighbours = facts.neighbours.values();
     neighbours.any(|other| other.ledger.owns_path(path))
@@ -259,7 +262,7 @@ fn cluster_state_removals(paths: &HostPaths, facts: &HostFacts, keep_data: bool)
             continue;
         }
 
-        // Markers stay too: initialization steps would spoil the data if they were done again.
+        // Markers are kept too: repeating the initialization steps would corrupt the kept data.
         let inside = format!("{folder}/");
         if facts.markers.iter().any(|path| path.starts_with(&inside)) {
             steps.extend(UNIT_STATE_FILES.map(|name| Step::remove(format!("{inside}{name}"))));

@@ -1,4 +1,5 @@
-//! Drains instances: their work moves to others before they stop, and back once they run again.
+//! Drains instances: their work moves to their peers before they stop, and back once they run
+//! again.
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::DrainHooks;
@@ -14,8 +15,8 @@ const DRAIN: &str = "drain";
 /// The name of the step that refills an instance.
 const FILL: &str = "fill";
 
-/// The name of the step that drains an instance before its removal. A drain for a restart must not
-/// count for it.
+/// The name of the step that drains an instance before its removal. It differs from the name of a
+/// drain for a restart, which must not count as a hand-over.
 const HAND_OVER: &str = "hand-over";
 
 /// Returns the marker files which say that an instance was drained, or that this has begun. `state`
@@ -68,22 +69,22 @@ impl<'a> InstanceDrain<'a> {
         }
     }
 
-    /// Returns the step that moves its work to others before a restart; `None` without such a hook.
+    /// Returns the step that drains the instance before a restart; `None` without such a hook.
     #[must_use]
     pub fn drain_for_restart(&self) -> Option<Step> {
         Some(self.hook_step(DRAIN, self.hooks.before_stop.as_ref()?))
     }
 
-    /// Returns the step that restarts the instance, with its draining before and its refill after.
+    /// Surrounds the step that restarts the instance with the drain before and the refill after.
     #[must_use]
     pub fn around_restart(&self, restart: Step) -> Vec<Step> {
-        let mut steps = Vec::from_iter(self.drain_for_restart());
+        let mut steps: Vec<_> = self.drain_for_restart().into_iter().collect();
         steps.push(restart);
         steps.extend(self.refill_steps());
         steps
     }
 
-    /// Returns the step that moves its work to others for good; `None` without such a hook.
+    /// Returns the step that drains the instance permanently; `None` without such a hook.
     #[must_use]
     pub fn drain_for_removal(&self) -> Option<Step> {
         let hook = self.hooks.before_removal.as_ref()?;
@@ -98,7 +99,8 @@ impl<'a> InstanceDrain<'a> {
             steps.push(self.hook_step(FILL, hook));
         }
 
-        // This marker goes first: after an interruption in between, the instance is refilled again.
+        // The fill marker is removed before the drain markers, so that the refill is repeated after
+        // an interruption in between.
         steps.push(Step::remove(init_marker_path(&self.state, FILL)));
         steps.extend(
             drain_markers(self.hooks, &self.state)

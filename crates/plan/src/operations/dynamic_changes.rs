@@ -2,9 +2,7 @@
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_facts::{HostFacts, UnitFact};
-use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
-use sdtd_plan_model::service_change::ServiceChange;
-use sdtd_plan_model::{ResourceChange, Wave};
+use sdtd_plan_model::{DynamicConfig, DynamicConfigDrift, ResourceChange, ServiceChange, Wave};
 
 use crate::desired::DesiredInstance;
 use crate::desired::config_fingerprint::FingerprintDifference;
@@ -14,22 +12,22 @@ use super::instance_changes::InstanceChange;
 use super::stage_context::RoleContext;
 use super::{FoundOperations, Operation, OperationKind};
 
-/// Seconds in which changes of dynamic settings must take effect.
-const WITHIN: u64 = 60;
+/// The timeout, in seconds, for changes of dynamic settings to take effect.
+const DYNAMIC_CHANGE_TIMEOUT: u64 = 60;
 
 /// Whether the settings with which an instance runs need a restart to change.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RestartNeed {
     No,
-    /// The changed files say why.
+    /// A restart is needed, and the changed files explain why.
     Yes,
-    /// The changed files alone would not explain it. The text is for people.
+    /// A restart is needed for a reason that the changed files don't show. The text is for display.
     Because(String),
 }
 
 impl RoleContext<'_> {
-    /// Returns how the running settings of an instance differ; `None` if that is unknown. Before
-    /// the last stage it does not count: while members join or leave, all are restarted anyway.
+    /// Returns the drift of an instance's running settings; `None` if it is unknown. Drift is
+    /// ignored before the last stage: while members join or leave, all are restarted anyway.
     fn dynamic_drift(&self, desired: &DesiredInstance) -> Option<&DynamicConfigDrift> {
         let drift = self.stage.input.live.get(&desired.member.id);
         drift.filter(|_| self.stage.stage.is_final())
@@ -49,7 +47,7 @@ impl RoleContext<'_> {
         if unit.is_crash_looping() || !self.stage.stage.is_final() {
             return RestartNeed::Yes;
         }
-        // Its role takes no settings while it runs: it takes them at its next start.
+        // The role has no dynamic configuration: the new values apply at the instance's next start.
         if self.spec.dynamic_config.is_none() {
             return RestartNeed::No;
         }
@@ -77,8 +75,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the change that sets a running instance's dynamic values, or that removes them when
-    /// it starts: they would override its file.
+    /// Returns the change that sets a running instance's dynamic values. For an instance that
+    /// starts or restarts, the change removes them, since they would override its config file.
     pub(super) fn dynamic_config_change(
         &self,
         desired: &DesiredInstance,
@@ -96,7 +94,7 @@ impl RoleContext<'_> {
             (InstanceChange::Restart, Some(drift)) if drift.left => {
                 Some(dynamic_value_removal(&config, action))
             }
-            // Its present dynamic values are unknown.
+            // The instance's current dynamic values are unknown.
             (InstanceChange::Restart | InstanceChange::Start, None)
                 if has_run && config.may_differ() =>
             {
@@ -108,8 +106,8 @@ impl RoleContext<'_> {
 
     /// Adds the operation in which drivers change settings of running instances.
     ///
-    /// It comes before their files are written, so an interrupted run finds the old files and goes
-    /// on.
+    /// The operation runs before the instances' files are written, so the run after an interruption
+    /// finds the old files and resumes.
     pub(super) fn push_running_changes(
         &self,
         changes: Vec<ResourceChange>,
@@ -122,8 +120,8 @@ impl RoleContext<'_> {
 
     /// Adds the operation that removes dynamic values before a restart, where they are known.
     ///
-    /// They would override the new files, and an instance that starts with values too far apart may
-    /// fail.
+    /// Dynamic values would override the new files, and an instance may fail to start if they
+    /// differ too much from the files.
     pub(super) fn push_preparation_for_restart(
         &self,
         changes: &[ResourceChange],
@@ -151,7 +149,7 @@ impl RoleContext<'_> {
         let wave = Wave {
             resources: changes,
             members: self.members_during(InstanceChange::Adopt),
-            within: WITHIN,
+            within: DYNAMIC_CHANGE_TIMEOUT,
             ..Wave::default()
         };
         self.operation_in_order(kind, title, wave)

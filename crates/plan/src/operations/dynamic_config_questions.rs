@@ -6,7 +6,7 @@ use sdtd_catalog::descriptor::DriverAction;
 use sdtd_catalog::{DynamicKey, DynamicKeys};
 use sdtd_facts::HostFacts;
 use sdtd_model::format::properties;
-use sdtd_plan_model::service_change::DynamicConfig;
+use sdtd_plan_model::DynamicConfig;
 
 use crate::desired::DesiredInstance;
 use crate::desired::config_fingerprint::{FingerprintDifference, compare_fingerprint};
@@ -15,8 +15,8 @@ use crate::planning_context::{desired_instances, with_final_phase};
 use crate::records::previous_state;
 use crate::render::context::RenderContext;
 
-/// Collects the dynamic keys of an instance, with their desired values and those in its present
-/// files.
+/// Collects the dynamic keys of an instance, with their desired values and their values in the
+/// instance's current files.
 #[must_use]
 pub(crate) fn collect_dynamic_config(
     context: &RenderContext<'_>,
@@ -57,15 +57,15 @@ pub(crate) fn collect_dynamic_config(
 fn values_of_keys(keys: &DynamicKeys, text: &str) -> BTreeMap<String, String> {
     let mut values = properties::parse(text);
     values.retain(|key, _| keys.contains(key));
-    // Services ignore blanks around a value.
+    // Services ignore whitespace around a value.
     values
         .values_mut()
         .for_each(|value| *value = value.trim().to_owned());
     values
 }
 
-/// Returns the desired dynamic configuration of the running instances in which it may differ, each
-/// with the action of the driver that can compare it.
+/// Returns the desired dynamic configuration of each running instance that may have drifted, with
+/// the action of the driver that can compare it.
 ///
 /// # Errors
 /// [`PlanError::Render`] if a template can't be rendered.
@@ -79,7 +79,7 @@ pub fn dynamic_config_questions(
         }
         let asked = desired
             .iter()
-            .filter_map(|one| dynamic_config_question(context, one));
+            .filter_map(|instance| dynamic_config_question(context, instance));
         Ok(asked.collect())
     })
 }

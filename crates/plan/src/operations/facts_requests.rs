@@ -1,7 +1,7 @@
 //! Determines which facts each host must report before a plan can be made.
 //!
-//! Only the records tell what runs where, and they come with the facts. So each host is asked about
-//! every role, as if it ran there.
+//! Only the records say what runs where, and they arrive with the facts. So each host is queried
+//! about every role, as if the role ran there.
 
 use std::collections::BTreeMap;
 
@@ -128,7 +128,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         match context.desired_instance(id) {
             Ok(Some(desired)) => ask_for_instance(&mut request, context.catalog, &paths, &desired),
             Ok(None) => {}
-            // The plan reports it, if the instance is placed here after all.
+            // The plan reports the error if the instance is actually placed on this host.
             Err(error) => debug!(
                 instance = %id,
                 template = %error.template,
@@ -169,7 +169,8 @@ fn ask_for_instance(
     }
     ask_for_inner_folders(request, desired);
 
-    // This includes the steps that only the first instance runs: the records tell which that is.
+    // Request the markers of all initialization steps, including those that only the first instance
+    // runs: which instance is first is only known from the records.
     let id = &desired.member.id;
     let Some(role) = catalog.role_spec(&id.service, &id.role) else {
         return;
@@ -182,8 +183,8 @@ fn ask_for_instance(
     }
 }
 
-/// Requests whether a service's apt packages are installed, in each version that a release may
-/// choose: asking again once that is known would cost every command a round trip.
+/// Requests whether a service's apt packages are installed, for each version that a release may
+/// select. A second request once the version is known would cost every command a round trip.
 fn ask_for_apt_packages(request: &mut FactsRequest, catalog: &Catalog, wanted: &Service) {
     let folder = catalog.service_folder(&wanted.name);
     let of_releases = folder
@@ -208,8 +209,8 @@ fn ask_for_apt_packages(request: &mut FactsRequest, catalog: &Catalog, wanted: &
     }
 }
 
-/// Asks for `<data folder>/<unit>` too, which an instance uses if its data folder existed before
-/// sdtd.
+/// Requests facts about `<data folder>/<unit>` too, which an instance uses if its data directory
+/// existed before sdtd.
 fn ask_for_inner_folders(request: &mut FactsRequest, desired: &DesiredInstance) {
     for folder in &desired.data {
         let inner = format!("{folder}/{}", desired.member.unit);

@@ -27,17 +27,17 @@ use super::host_preparation::sdtd_folder;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// The seconds that loading or deleting the table may take.
-const WITHIN: u64 = 60;
+/// The timeout, in seconds, for loading or deleting the nftables table.
+const NFT_TIMEOUT: u64 = 60;
 
-/// Whether a firewall has the hosts and instances that leave in the stage.
+/// Whether the firewall rules include the hosts and instances that leave in the stage.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Leavers {
     Included,
     Gone,
 }
 
-/// Adds the operations that give the hosts the inventory's firewall, or take theirs away.
+/// Adds the operations that deploy the inventory's firewall to the hosts, or remove their firewall.
 ///
 /// # Errors
 /// [`PlanError::Render`] if a template of the firewall can't be rendered.
@@ -68,7 +68,7 @@ pub(crate) fn push_firewall_changes(
     Ok(())
 }
 
-/// Returns the steps that remove the firewall from a host; none if it has none.
+/// Returns the steps that remove the firewall from a host; empty if the host has no firewall.
 pub(super) fn firewall_removal(cluster: &Cluster, host: &Host, facts: &HostFacts) -> Vec<Step> {
     let paths = FirewallPaths::new(cluster, host);
     if !facts.dirs.contains_key(&paths.folder) {
@@ -80,12 +80,13 @@ pub(super) fn firewall_removal(cluster: &Cluster, host: &Host, facts: &HostFacts
         Step::Unit {
             unit: paths.unit,
             to: UnitChange::Disable,
-            within: WITHIN,
+            within: NFT_TIMEOUT,
         },
     ];
     if facts.files.contains_key(&paths.script) {
         let marker = format!("{}/deleted", paths.folder);
-        // An interrupted run may have left it, and another one may have loaded the rules since.
+        // An interrupted run may have left the marker, and a later run may have loaded the rules
+        // since.
         steps.push(Step::remove(marker.clone()));
         steps.push(Step::Once {
             name: "delete the firewall's rules".to_owned(),
@@ -93,7 +94,7 @@ pub(super) fn firewall_removal(cluster: &Cluster, host: &Host, facts: &HostFacts
             marker,
             user: None,
             env: [("SDTD_FIREWALL".to_owned(), "delete".to_owned())].into(),
-            within: WITHIN,
+            within: NFT_TIMEOUT,
         });
     }
     steps.extend([paths.unit_file, paths.folder].map(Step::remove));
@@ -116,7 +117,8 @@ fn firewall_batches(
 
         let paths = FirewallPaths::new(cluster, host);
         let steps = match &cluster.firewall {
-            // One that it has must admit the hosts that take over its data.
+            // A leaving host gets no new firewall. An existing one is updated, since it must admit
+            // the hosts that take over the data.
             Some(_) if host.leaving && !facts.dirs.contains_key(&paths.folder) => continue,
             Some(firewall) => {
                 let mut files = render_files(stage, firewall, host, leavers)?;
@@ -146,7 +148,7 @@ fn loading_steps(paths: FirewallPaths, facts: &HostFacts, files: &[DesiredFile])
         steps.steps.push(Step::Distribution {
             package: NFT_PACKAGE.to_owned(),
             uploaded: None,
-            // It would delete the rules of all other software.
+            // Starting this unit would flush the rules of all other software.
             quiet: vec!["nftables.service".to_owned()],
         });
     }
@@ -173,14 +175,14 @@ fn loading_steps(paths: FirewallPaths, facts: &HostFacts, files: &[DesiredFile])
     } else {
         UnitChange::Start
     };
-    steps.add_unit_change(&paths.unit, change, WITHIN);
+    steps.add_unit_change(&paths.unit, change, NFT_TIMEOUT);
     steps.steps.push(Step::Once {
         name: "load the rules".to_owned(),
         hook: paths.script,
         marker: paths.marker,
         user: None,
         env: BTreeMap::new(),
-        within: WITHIN,
+        within: NFT_TIMEOUT,
     });
     steps
 }
@@ -197,8 +199,12 @@ fn render_files(
         .leaving
         .iter()
         .filter(|_| leavers == Leavers::Included);
-    let all = stage.desired.iter().chain(leaving).map(|one| &one.member);
-    let instances: Vec<&InstanceView> = all.filter(|one| one.id.host == host.name).collect();
+    let all = stage
+        .desired
+        .iter()
+        .chain(leaving)
+        .map(|instance| &instance.member);
+    let instances: Vec<&InstanceView> = all.filter(|member| member.id.host == host.name).collect();
 
     let mut ports: BTreeMap<Vec<IpNet>, BTreeSet<u16>> = BTreeMap::new();
     let mut users = BTreeMap::new();
@@ -218,8 +224,8 @@ fn render_files(
     let values = json!({
         "cluster": context.cluster.name,
         "folder": paths.folder,
-        "units": BTreeSet::from_iter(instances.iter().map(|one| &one.unit)),
-        "port_groups": Vec::from_iter(groups),
+        "units": instances.iter().map(|member| &member.unit).collect::<BTreeSet<_>>(),
+        "port_groups": groups.collect::<Vec<_>>(),
         "users": users,
     });
 
@@ -240,9 +246,9 @@ fn render_files(
     Ok(files)
 }
 
-/// Returns networks by the name that nftables has for their protocol.
+/// Splits networks by nftables address family: `ip` and `ip6`.
 fn by_family(networks: &[IpNet]) -> Value {
-    let (ip, ip6): (Vec<IpNet>, Vec<IpNet>) = networks.iter().partition(|one| one.addr().is_ipv4());
+    let (ip, ip6): (Vec<IpNet>, Vec<IpNet>) = networks.iter().partition(|net| net.addr().is_ipv4());
     json!({ "ip": ip, "ip6": ip6 })
 }
 
@@ -269,8 +275,9 @@ fn hosts_file(
     }
 }
 
-/// Returns a host's address, and its others nearby: a board with both a cable and Wi-Fi connects
-/// from either. Addresses outside of that /16 are those of containers, VPNs and the like.
+/// Returns a host's address, and its other addresses in the same /16: a board with both Ethernet
+/// and Wi-Fi connects from either. Addresses outside that /16 belong to containers, VPNs and the
+/// like.
 fn source_addresses(stage: &StageContext<'_>, host: &Host) -> Vec<String> {
     let context = stage.context;
     let resolved = context
@@ -281,7 +288,7 @@ fn source_addresses(stage: &StageContext<'_>, host: &Host) -> Vec<String> {
         .into_iter()
         .chain(resolved)
         .filter_map(|text| text.parse().ok());
-    let known: Vec<Ipv4Addr> = known.filter(|one: &Ipv4Addr| !one.is_loopback()).collect();
+    let known: Vec<Ipv4Addr> = known.filter(|ip: &Ipv4Addr| !ip.is_loopback()).collect();
     let floating = floating_address(context.cluster, context.catalog);
 
     let mut addresses = vec![host.address.clone()];
@@ -292,15 +299,14 @@ fn source_addresses(stage: &StageContext<'_>, host: &Host) -> Vec<String> {
         .flat_map(|facts| &facts.addresses)
     {
         let text = own.to_string();
-        let is_nearby = known
-            .iter()
-            .any(|one| one.octets()[..2] == own.octets()[..2]);
+        let is_nearby = known.iter().any(|ip| ip.octets()[..2] == own.octets()[..2]);
         if is_nearby && text != host.address && floating != Some(text.as_str()) {
             addresses.push(text);
         }
     }
 
-    // The only address of a name must not stay admitted when the name has got another one.
+    // If a DNS name has a single address, admit only the name: the old address must not stay
+    // admitted after the name has moved to another.
     if host.has_dns_name() && addresses.len() == 2 {
         addresses.pop();
     }

@@ -11,7 +11,8 @@ use crate::view::cluster_view::cluster_view;
 use super::command_plan::plan_of_operations;
 use super::{FoundOperations, Operation, OperationKind};
 
-/// Plans to fix all problems that the checks found and that sdtd can fix, on all hosts at once.
+/// Plans to fix all problems that the checks found and that sdtd can fix, on all hosts
+/// concurrently.
 #[must_use]
 pub fn plan_fixes(input: PlanInput<'_>, checks: &[HostCheck]) -> Plan {
     let mut batches = Vec::new();
@@ -30,7 +31,7 @@ pub fn plan_fixes(input: PlanInput<'_>, checks: &[HostCheck]) -> Plan {
     plan_one_operation(input, "fix hosts", batches)
 }
 
-/// Plans to let these users run sudo without a password, on the hosts that answer.
+/// Plans to let these users run sudo without a password, on the reachable hosts.
 #[must_use]
 pub fn plan_sudoers_rules(input: PlanInput<'_>, users: &SudoUsers) -> Plan {
     let batches = users

@@ -1,12 +1,11 @@
-//! Prepares all hosts at once: users, folders, records, hooks and the profile of login shells.
+//! Prepares all hosts concurrently: users, directories, records, hooks and the login profile.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::{Facts, HostFacts, HostRecord};
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::move_records::format_move_records;
-use sdtd_plan_model::{FolderClaim, Step};
+use sdtd_plan_model::{FolderClaim, Step, format_move_records};
 
 use crate::desired::compare::StepCollector;
 use crate::desired::damage::is_invalid_json;
@@ -28,7 +27,8 @@ use super::{Dependency, FoundOperations, Operation, OperationKind};
 /// The text of each host's `record.json`, in which it keeps what the cluster consists of.
 pub type RecordTexts = BTreeMap<HostName, String>;
 
-/// Adds the operation that writes each ledger that is damaged, or that an earlier version did not have.
+/// Adds the operation that rewrites each ledger that is damaged, or missing because an earlier
+/// version of sdtd did not write one.
 pub(crate) fn push_ledger_repair(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let mut batches = Vec::new();
     for (host, facts) in stage.context.listed_hosts_with_facts() {
@@ -36,7 +36,8 @@ pub(crate) fn push_ledger_repair(stage: &StageContext<'_>, found: &mut FoundOper
             continue;
         };
 
-        // The facts have only the entries of a damaged ledger. Garbled text stands for any content.
+        // The facts hold only the entries of a damaged ledger, not its text. A garbled `before`
+        // matches any content.
         let paths = HostPaths::new(stage.context.cluster, host);
         let path = paths.ledger_file();
         let is_damaged = facts.damaged_files.contains(&path);
@@ -76,7 +77,8 @@ pub(crate) fn push_host_preparation(
         restore_secret_values(&mut secrets, &stored, &texts);
     }
 
-    // A new secret goes to all hosts while one is off: they may be the only majority.
+    // While a host is unreachable, a new secret is stored on all reachable hosts: they may be the
+    // only majority.
     let are_all_on = stage.input.unreachable_hosts().next().is_none();
     let mut keepers = SecretKeepers::new();
     for secret in &secrets {
@@ -117,14 +119,16 @@ pub(crate) fn push_host_preparation(
     Ok(())
 }
 
-/// The hosts that keep each secret, by its key. All hosts keep one that is not listed.
+/// The hosts that store each secret, by its key. A secret that is not listed is stored on all
+/// hosts.
 type SecretKeepers<'a> = BTreeMap<String, Vec<&'a HostName>>;
 
 fn is_kept_on(keepers: &SecretKeepers<'_>, key: &str, host: &HostName) -> bool {
     keepers.get(key).is_none_or(|hosts| hosts.contains(&host))
 }
 
-/// Adds the operation that deletes secrets on the other hosts, at the end, when their keepers have them.
+/// Adds the operation that deletes secrets from hosts that need not store them. It runs last, when
+/// the secrets' keepers have them.
 fn push_secret_removal(
     stage: &StageContext<'_>,
     keepers: &SecretKeepers<'_>,
@@ -184,7 +188,7 @@ fn preparation_steps(
     let root = system_file_owner(&paths);
     let mut steps = StepCollector::default();
 
-    // Whoever takes the lock cleans this folder; the plan only shows it.
+    // The relay directory is cleaned when the lock is taken; this step only shows that in the plan.
     let path = paths.relay_folder();
     if facts.dirs.contains_key(&path) {
         steps.steps.push(Step::RemoveEmpty { path });
@@ -193,7 +197,7 @@ fn preparation_steps(
     steps.add_folder(facts, &sdtd_folder(paths.state_folder()), root.as_ref());
     push_restore_list_repair(stage, &paths, facts, &mut steps);
 
-    // Before the record, which says that the secrets exist.
+    // Write the secrets before the record, which says that they exist.
     if let Some(text) = secrets_file_text(files.secrets, &paths, facts, |key| {
         is_kept_on(files.keepers, key, name)
     }) {
@@ -226,15 +230,14 @@ fn preparation_steps(
         block.extend(stage.context.profile_block(host, service)?);
     }
 
-    // The shell can only have one cluster's variables: a cluster that lives beside others sets
-    // none.
+    // A login shell can hold only one cluster's variables, so a cluster with a prefix sets none.
     let has_block = !block.is_empty() && cluster.prefix.is_none();
     let block = has_block.then(|| block.join("\n"));
     steps.add_block(facts, &paths.profile_file(), &paths.block_name(), block);
     Ok(steps)
 }
 
-/// Replaces a damaged list of unfinished restores by what the other hosts know.
+/// Replaces a damaged list of unfinished restores with the entries from the other hosts.
 fn push_restore_list_repair(
     stage: &StageContext<'_>,
     paths: &HostPaths,
@@ -320,7 +323,8 @@ pub(super) fn sdtd_folder(path: String) -> DesiredFolder {
     }
 }
 
-/// Returns `steps` between those that put a hook on the host, and that remove it with its marker.
+/// Wraps `steps` with steps that install a hook on the host, and remove it and its marker
+/// afterwards.
 pub(super) fn with_temporary_hook(
     paths: &HostPaths,
     hook_path: &str,
@@ -337,7 +341,7 @@ pub(super) fn with_temporary_hook(
         mode: "0755".to_owned(),
         is_internal: true,
     };
-    // An interrupted run may have left both.
+    // An interrupted run may have left the hook and its marker, so they are also removed first.
     [&removal[..], &[hook], &steps, &removal].concat()
 }
 
@@ -347,8 +351,8 @@ pub(crate) fn system_file_owner(paths: &HostPaths) -> Option<String> {
     paths.root.is_empty().then(|| "root".to_owned())
 }
 
-/// Returns the step that writes a file for sdtd itself. `before` is its text at that point of the
-/// plan.
+/// Returns the step that writes one of sdtd's internal files. `before` is the file's content at
+/// that point of the plan.
 pub(super) fn sdtd_file_step(
     paths: &HostPaths,
     path: String,

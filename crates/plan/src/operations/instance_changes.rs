@@ -9,22 +9,22 @@ use sdtd_plan_model::{Batch, Wave};
 use super::OperationKind;
 use super::stage_context::RoleContext;
 
-/// What happens to an instance.
+/// The kind of change that an instance needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InstanceChange {
-    /// Only files change that it does not read while it runs.
+    /// Only files change that the running instance does not read.
     Tidy,
-    /// It starts, or restarts without gates because it keeps crashing.
+    /// The instance starts, or restarts without gates because it is in a crash loop.
     Start,
-    /// It starts and joins members that don't know it yet.
+    /// The instance starts and joins members that don't know it yet.
     Join,
-    /// It starts without the data that it had.
+    /// The instance starts without the data that it had.
     Reinitialize,
-    /// It reads its files again.
+    /// The instance reloads its files.
     Reload,
-    /// It got new settings while it ran; only the record of them changes.
+    /// The instance got its new settings dynamically; they are only recorded as applied.
     Adopt,
-    /// It restarts behind the role's gates.
+    /// The instance restarts behind the role's gates.
     Restart,
 }
 
@@ -51,7 +51,7 @@ impl InstanceChange {
         }
     }
 
-    /// Returns how the title of a wave begins.
+    /// Returns the first words of the title of a wave with this change.
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Tidy => "update files of",
@@ -87,16 +87,18 @@ impl RoleContext<'_> {
         self.with_vote_changes(change, wave)
     }
 
-    /// A single member that joins at least two others waits until these agree.
+    /// Adds the probes for a join. A single member that joins at least two others waits until they
+    /// have a quorum.
     fn with_join_rules(&self, wave: Wave) -> Wave {
         let is_alone = wave.batches.len() == 1;
         let waits_for_peers =
             !self.stage.stage.is_final() && is_alone && self.has_enough_members_for_gates();
         Wave {
             width: waits_for_peers.then_some(1),
-            before: match waits_for_peers {
-                true => vec![Probe::QuorumOfOthers],
-                false => Vec::new(),
+            before: if waits_for_peers {
+                vec![Probe::QuorumOfOthers]
+            } else {
+                Vec::new()
             },
             ready: self.join_probes().unwrap_or_default(),
             within: self.spec.run.ready_within,
@@ -105,7 +107,7 @@ impl RoleContext<'_> {
     }
 
     fn with_reinitialization_rules(&self, wave: Wave) -> Wave {
-        // The only member has nobody to wait for. The user has accepted the loss of its data.
+        // A sole member has no peers to wait for. The user has accepted the loss of its data.
         let data = self.spec.data.as_ref().filter(|data| {
             let members = self.stage.context.placement.members_of(self.role);
             members.count() > 1 || !data.is_restored_by_peers(&self.role.role)
@@ -130,7 +132,7 @@ impl RoleContext<'_> {
         // remains.
         if change == InstanceChange::Restart && members.len() > 1 {
             let leaving = self.leaving_members().into_iter();
-            members.extend(leaving.map(|one| one.member.id.clone()));
+            members.extend(leaving.map(|instance| instance.member.id.clone()));
         }
         Some(members)
     }

@@ -1,13 +1,13 @@
 //! Compares an instance with its host: which steps it needs, and whether it must restart for them.
 //!
-//! The first of these that applies decides:
+//! The first rule that applies decides:
 //!
 //! 1. An instance that does not run is started.
-//! 2. One that runs with other files than it should is restarted. That is judged by the fingerprint
-//!    with which it started, not by the files on disk: an interrupted run may have written them.
-//!    One with a damaged file is restarted too.
-//! 3. One that keeps crashing is restarted, without gates.
-//! 4. It reloads its files, or takes new settings while it runs, where that is enough.
+//! 2. An instance that runs with outdated files is restarted. This is judged by the fingerprint
+//!    with which it started, not by the files on disk: an interrupted run may have written them. An
+//!    instance with a damaged file is restarted too.
+//! 3. An instance in a crash loop is restarted, without gates.
+//! 4. An instance reloads its files, or gets new settings dynamically, where that is enough.
 
 use tracing::debug;
 
@@ -37,13 +37,13 @@ use super::instance_changes::InstanceChange;
 use super::security_changes::certificate_step;
 use super::stage_context::{RoleContext, StageContext};
 
-/// What an instance needs.
+/// The result of comparing an instance with its host: the change and the steps that it needs.
 pub(super) struct InstanceComparison {
     /// What happens to the instance.
     pub(super) change: InstanceChange,
     /// The steps.
     pub(super) steps: StepCollector,
-    /// The reasons, for people.
+    /// Human-readable reasons for the change.
     pub(super) because: Vec<String>,
 }
 
@@ -77,7 +77,8 @@ impl RoleContext<'_> {
         let certificate = certificate_step(cluster, desired, facts);
         found.steps.steps.extend(certificate);
 
-        // Before any file is written, so that the step still runs after an interruption.
+        // Remove the marker before any file is written, so that the step still runs after an
+        // interruption.
         for once in &desired.init_steps {
             if once.after_start
                 && facts.markers.contains(&once.marker)
@@ -154,7 +155,7 @@ impl RoleContext<'_> {
         once.again || self.stage.is_reinitialized(&desired.member.id)
     }
 
-    /// Adds the initialization steps that an instance needs before its start. Those that need all
+    /// Adds the initialization steps that an instance needs before its start. Steps that need all
     /// members to be ready are in `joint_initialization.rs`.
     fn push_init_steps(
         &self,
@@ -195,7 +196,7 @@ impl RoleContext<'_> {
         let name = &desired.member.unit;
         let unit = facts.units.get(name).cloned().unwrap_or_default();
 
-        // An interrupted run may have left it drained.
+        // An interrupted run may have left the instance drained.
         let drain = self.drain_of(desired);
         let late_refill = match &drain {
             Some(drain) if drain.is_drained(facts) => drain.refill_steps(),
@@ -240,7 +241,8 @@ impl RoleContext<'_> {
                 None => steps.steps.push(restart),
             }
 
-            // Behind the gates it would wait for itself: they want all members to be healthy.
+            // A crash-looping instance would block its own restart: the gates require all members
+            // to be healthy.
             if unit.is_crash_looping() {
                 because.push("it keeps crashing".to_owned());
                 return InstanceChange::Start;
@@ -248,7 +250,8 @@ impl RoleContext<'_> {
             return InstanceChange::Restart;
         }
 
-        // One that was started again by itself and runs is left alone: it may just have come back.
+        // An instance that was restarted automatically and is running is left alone: it may just
+        // have recovered.
         if unit.state == "activating" {
             because.push("it keeps crashing".to_owned());
             steps.add_unit_change(name, UnitChange::Restart, desired.stop_within);
@@ -273,16 +276,17 @@ impl RoleContext<'_> {
         }
 
         steps.unchanged += 1;
-        match self.is_changed_while_running(desired) {
-            true => InstanceChange::Adopt,
-            false => InstanceChange::Tidy,
+        if self.is_changed_while_running(desired) {
+            InstanceChange::Adopt
+        } else {
+            InstanceChange::Tidy
         }
     }
 
     /// Whether an instance must restart since it knows only half of the members, or fewer.
     ///
-    /// Voters never do. They keep that list in their data: restarted for a list, the only member
-    /// that those started earlier know would be away for a moment.
+    /// Voters never restart for this reason, since they keep the member list in their data. Such a
+    /// restart could briefly take down the only member that the earlier-started voters know.
     fn lacks_members(&self, desired: &DesiredInstance, unit: &UnitFact) -> bool {
         let wanted = ConfigFingerprint::parse(&desired.fingerprint_file.1);
         let running = ConfigFingerprint::parse(unit.running.as_deref().unwrap_or_default());
@@ -326,7 +330,8 @@ fn set_data_aside(
     facts
 }
 
-/// Whether a file that an instance reads at its start is damaged. Its fingerprint does not show that.
+/// Whether a file that an instance reads at startup is damaged. The fingerprint does not show
+/// damage.
 fn has_damaged_configuration(desired: &DesiredInstance, facts: &HostFacts) -> bool {
     let is_current = is_deployed_as_desired(desired, facts);
     let files = desired.files.iter().chain([&desired.unit]);

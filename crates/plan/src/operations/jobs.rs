@@ -1,10 +1,10 @@
 //! Compares the inventory's jobs with the deployed ones. See `docs/design/jobs.md`.
 //!
-//! 1. Before all other changes, jobs stop that left the inventory or whose engine gets another
-//!    version, or begins or ceases to use an optional service.
-//! 2. After all other changes, jobs start that are new, changed, stopped or failed.
-//! 3. An engine that does not answer prevents only its own upgrade: the plan may be what repairs
-//!    it.
+//! 1. Before all other changes, jobs are stopped if they left the inventory, or if their engine
+//!    changes version, or begins or ceases to use an optional service.
+//! 2. After all other changes, new, changed, stopped and failed jobs are started.
+//! 3. An engine that does not respond blocks only its own upgrade, since the plan may be what
+//!    repairs it.
 
 use tracing::debug;
 
@@ -13,10 +13,9 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_model::{DesiredJob, JobDefinition};
-use sdtd_plan_model::job_model::{
-    JobAction, JobChange, JobStart, JobState, ObservedJob, RolloutPhase,
+use sdtd_plan_model::{
+    JobAction, JobChange, JobStart, JobState, ObservedJob, Plan, RolloutPhase, Wave,
 };
-use sdtd_plan_model::{Plan, Wave};
 
 use crate::input::plan_basis::plan_basis;
 use crate::input::{PlanError, PlanInput};
@@ -130,7 +129,7 @@ pub(crate) fn is_kept_for_jobs(input: PlanInput<'_>, tree: &str) -> bool {
     starts_none || packages.any(|package| tree.starts_with(package.as_str()))
 }
 
-/// Says what the start of a job does; `None` if it needs none.
+/// Describes why and how a job is started; `None` if it needs no start.
 fn describe_start(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -> Option<String> {
     let observed = match input.jobs.get(&job.engine) {
         None => None,
@@ -147,7 +146,7 @@ fn describe_start(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -> Opt
     };
 
     describe_needed_change(name, &job.definition, observed).or_else(|| {
-        // The same plan has stopped it.
+        // This plan stops the job earlier.
         let was_stopped = observed.status.state.is_active()
             && (is_engine_upgraded(input, &job.engine)
                 || changes_optional_needs(input, &job.engine));
@@ -167,8 +166,8 @@ pub fn plan_job_action(
     Plan::new(plan_basis(input), cluster_view(input), waves)
 }
 
-/// Says how a deployed job gets its wanted definition; `None` if it has that, and runs or has
-/// finished.
+/// Describes the change that gives a deployed job its desired definition; `None` if the job has
+/// that definition already, and is active or has finished.
 fn describe_needed_change(
     name: &JobName,
     wanted: &JobDefinition,
@@ -198,17 +197,21 @@ fn is_engine_upgraded(input: PlanInput<'_>, engine: &ServiceName) -> bool {
         .any(|recorded| recorded.runs != wanted)
 }
 
-/// Whether an engine begins or ceases to use a service that it uses only if it is there.
+/// Whether an engine begins or ceases to use an optional dependency.
 fn changes_optional_needs(input: PlanInput<'_>, engine: &ServiceName) -> bool {
     let folder = input.catalog.service_folder(engine);
-    let mut needs = folder.into_iter().flat_map(|one| &one.descriptor.needs);
+    let mut needs = folder
+        .into_iter()
+        .flat_map(|folder| &folder.descriptor.needs);
     needs.any(|need| {
         let is_used = input.cluster.services[engine]
             .needs
             .contains(need.service());
-        let mut footprints = input.records().filter_map(|one| one.services.get(engine));
+        let mut footprints = input
+            .records()
+            .filter_map(|record| record.services.get(engine));
         need.is_used_if_present()
-            && footprints.any(|one| one.needs.contains(need.service()) != is_used)
+            && footprints.any(|footprint| footprint.needs.contains(need.service()) != is_used)
     })
 }
 
@@ -263,15 +266,16 @@ fn waves_of_changes(title: &str, jobs: Vec<JobChange>) -> Vec<Wave> {
 
 #[cfg(test)]
 mod tests {
-    use sdtd_plan_model::job_model::{JobRecord, JobRun, JobStatus};
+    use sdtd_plan_model::{JobRecord, JobRun, JobStatus};
     use serde_json::json;
 
     use super::*;
     use crate::planner::assumed_facts;
-    use crate::setup_tests::load_with_service;
+    use crate::tests::setup::load_with_service;
 
-    /// Returns the texts of the changes for an inventory with the job `kept` on version 2 of its engine. The hosts
-    /// have `version`, and the jobs `kept` and `removed` in `state`; without a state, the engine does not answer.
+    /// Returns the texts of the changes for an inventory with the job `kept` on version 2 of its
+    /// engine. The hosts have `version`, and the jobs `kept` and `removed` in `state`; without a
+    /// state, the engine does not respond.
     fn plan_jobs(
         version: &str,
         state: Option<JobState>,
@@ -329,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_jobs_change_that_need_it() {
+    fn only_jobs_that_need_a_change_are_planned() {
         use JobState::{Failed, Finished, Restarting, Running};
         for (version, state, parallelism, expected) in [
             ("2", Some(Running), 1, &["stop job removed"][..]),

@@ -9,7 +9,8 @@ use super::stage_context::RoleContext;
 use super::{FoundOperations, OperationKind};
 
 impl RoleContext<'_> {
-    /// Adds these steps in the last stage, also those that an interrupted run left out.
+    /// Adds, in the last stage, the initialization steps that need all members to be ready,
+    /// including those that an interrupted run skipped.
     pub(super) fn push_joint_initialization(&self, found: &mut FoundOperations) {
         if !self.stage.stage.is_final() {
             return;

@@ -11,7 +11,6 @@ use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleView, UnitChan
 
 use crate::input::PlanInput;
 use crate::input::plan_basis::plan_basis;
-use crate::planning_context::catalog_role_spec;
 use crate::view::cluster_view::cluster_view;
 
 use super::command_plan::{
@@ -30,7 +29,7 @@ pub fn plan_stop_host(input: PlanInput<'_>, host: &HostName) -> Plan {
     let view = cluster_view(input);
     let mut found = FoundOperations::default();
     for (position, role) in view.roles.iter().enumerate() {
-        let Some(spec) = catalog_role_spec(input.catalog, &role.role) else {
+        let Some(spec) = input.catalog.role_spec(&role.role.service, &role.role.role) else {
             continue;
         };
         let gates = RestartGates::for_maintenance(&role.role, spec);
@@ -68,13 +67,13 @@ pub fn plan_stops(input: PlanInput<'_>, hosts: &[HostName]) -> Plan {
 
 /// Plans to start all instances on a host, and to wait until their roles are healthy.
 ///
-/// What drivers do after restarts follows, such as the election of preferred leaders.
+/// The drivers' post-restart actions follow, such as the election of preferred leaders.
 #[must_use]
 pub fn plan_start_host(input: PlanInput<'_>, host: &HostName) -> Plan {
     let view = cluster_view(input);
     let mut found = FoundOperations::default();
     for (position, role) in view.roles.iter().enumerate() {
-        let Some(spec) = catalog_role_spec(input.catalog, &role.role) else {
+        let Some(spec) = input.catalog.role_spec(&role.role.service, &role.role.role) else {
             continue;
         };
         let gates = RestartGates::for_maintenance(&role.role, spec);

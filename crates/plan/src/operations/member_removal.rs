@@ -1,6 +1,6 @@
 //! Removes leaving members.
 //!
-//! 1. A leaving member of a static quorum that leads restarts first, so that another one leads.
+//! 1. If a leaving member leads a static quorum, it restarts first, so that leadership moves.
 //! 2. Once their data have moved, the members drain and stop, one after another.
 //! 3. Their files and data are deleted, as far as the host's ledger lists them. Data that no other
 //!    member has are only deleted if the user asked for it.
@@ -22,15 +22,15 @@ use super::{FoundOperations, Operation, OperationKind};
 /// Whether the members being removed are the last of their role to leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RemovalOrder {
-    /// Others leave after them.
+    /// More members leave afterwards.
     OthersFollow,
-    /// They are the last: the service then unregisters all that left.
+    /// These are the last members to leave: the service then unregisters all members that left.
     Last,
 }
 
 impl RoleContext<'_> {
-    /// Adds the operation that restarts a leaving member of a static quorum, if it leads. The
-    /// others can then remove it from their files.
+    /// Adds the operation that restarts a leaving member of a static quorum, if it is the leader.
+    /// The remaining members can then remove it from their files.
     pub(super) fn push_leadership_move(&self, found: &mut FoundOperations) {
         if self.spec.scalable_static_quorum().is_none() || !self.has_enough_members_for_gates() {
             return;
@@ -38,7 +38,7 @@ impl RoleContext<'_> {
 
         let because = "it is being removed and must not be the leader";
         let leaving = self.leaving_members().into_iter();
-        let batches = leaving.map(|one| unit_batch(one, UnitChange::Restart, because));
+        let batches = leaving.map(|instance| unit_batch(instance, UnitChange::Restart, because));
         let wave = Wave {
             provided: Some(Probe::QuorumLeader),
             restarted_last: None,
@@ -67,11 +67,11 @@ impl RoleContext<'_> {
         leaving: &[&DesiredInstance],
         order: RemovalOrder,
     ) -> Operation {
-        let batches = leaving.iter().map(|one| self.removal_batch(one));
+        let batches = leaving.iter().map(|instance| self.removal_batch(instance));
         let scale = self.spec.scale.as_ref();
         let before = match self.spec.scalable_static_quorum() {
             None => scale.map(|scale| scale.before_removal.clone()),
-            // The others must have a quorum without it.
+            // The remaining members must have a quorum without the leaving member.
             Some(_) if self.member_count() == 1 => Some(vec![Probe::Quorum]),
             Some(_) => Some(vec![Probe::QuorumOfOthers]),
         };
@@ -116,8 +116,8 @@ impl RoleContext<'_> {
 
 /// Returns the steps that disable an instance's unit and remove its files and data.
 ///
-/// The last instance of a service on a host takes the service's folders and unused packages with
-/// it.
+/// With the last instance of a service on a host, the service's directories and unused packages are
+/// removed too.
 pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance) -> Vec<Step> {
     let id = &desired.member.id;
     let context = stage.context;
@@ -138,7 +138,8 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
     }];
     steps.extend(unshared_data_steps(stage, desired, is_last));
 
-    // `places` go as far as the ledger lists them. `own_paths` are sdtd's, and not in the ledger.
+    // `places` are removed only as far as the ledger lists them. `own_paths` are sdtd's, and not in
+    // the ledger.
     let mut places = desired.data.clone();
     for file in &desired.files {
         let mut used = staying.iter().flat_map(|other| &other.files);
@@ -192,8 +193,8 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
     steps
 }
 
-/// Returns the steps for the data of a leaving instance that no other one has: their deletion if
-/// the user has asked for it, else the check that there are none.
+/// Returns the steps for data that only the leaving instance has: their deletion if the user has
+/// asked for it, else a check that there are none.
 fn unshared_data_steps(
     stage: &StageContext<'_>,
     desired: &DesiredInstance,
@@ -225,12 +226,15 @@ fn unshared_data_steps(
             .is_some_and(|facts| facts.owns_path(folder))
     });
 
-    let step_for = |path| match may_delete {
-        true => Step::Remove { path, data: true },
-        false => Step::RequireEmpty {
-            path,
-            service: id.service.clone(),
-        },
+    let step_for = |path| {
+        if may_delete {
+            Step::Remove { path, data: true }
+        } else {
+            Step::RequireEmpty {
+                path,
+                service: id.service.clone(),
+            }
+        }
     };
     folders.into_iter().map(step_for).collect()
 }

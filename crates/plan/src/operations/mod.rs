@@ -10,11 +10,11 @@
 //! (`stage_context.rs`). `role_changes.rs` leads to all that concerns the members of a role, and
 //! `instance_comparison.rs` decides whether an instance restarts.
 //!
-//! `start_stop.rs`, `maintenance.rs`, `destroy.rs` and `host_fixes.rs` have the operations of
-//! commands that do what they are told (`command_plan.rs`).
+//! `start_stop.rs`, `maintenance.rs`, `destroy.rs` and `host_fixes.rs` have the operations of the
+//! imperative commands (`command_plan.rs`).
 //!
 //! `jobs.rs`, `connectors.rs` and `service_removal.rs` have the waves before and after all stages.
-//! What must be asked before there can be a plan is in `facts_requests.rs` and
+//! The queries that must be made before planning are in `facts_requests.rs` and
 //! `dynamic_config_questions.rs`.
 //!
 //! `docs/design/planning.md` shows it on one page.
@@ -24,19 +24,19 @@ mod command_plan;
 pub(crate) mod connectors;
 pub(crate) mod data_lists;
 pub(crate) mod data_moves;
-pub mod destroy;
+pub(crate) mod destroy;
 mod drain;
 mod dynamic_changes;
-pub mod dynamic_config_questions;
-pub mod facts_requests;
+pub(crate) mod dynamic_config_questions;
+pub(crate) mod facts_requests;
 pub(crate) mod firewall;
-pub mod host_fixes;
+pub(crate) mod host_fixes;
 pub(crate) mod host_preparation;
 mod instance_changes;
 mod instance_comparison;
-pub mod jobs;
+pub(crate) mod jobs;
 mod joint_initialization;
-pub mod maintenance;
+pub(crate) mod maintenance;
 mod member_removal;
 pub(crate) mod obsolete_roles;
 pub(crate) mod package_installation;
@@ -49,7 +49,7 @@ pub(crate) mod schedule;
 pub(crate) mod security_changes;
 pub(crate) mod service_removal;
 pub(crate) mod stage_context;
-pub mod start_stop;
+pub(crate) mod start_stop;
 pub(crate) mod voters;
 
 use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ pub(crate) enum OperationKind {
     /// Replace damaged or missing ledgers. This is first, since any new file appends to the ledger.
     RepairLedgers,
     /// Save the state to which a rollback returns, if the change adds services. Once the records
-    /// name these, an interrupted run could no longer tell that they are new.
+    /// name these services, an interrupted run could no longer tell that they are new.
     SaveAddedServices,
     /// Fix small problems of hosts, for `sdtd check --apply`.
     FixHosts,
@@ -90,7 +90,7 @@ pub(crate) enum OperationKind {
     UndoMigration,
     /// Check that the members on a host may go down, before any of them stops.
     CheckGates,
-    /// Stop instances because a command says so.
+    /// Stop instances at the user's request.
     StopInstances,
     /// Change files that require neither a restart nor a reload.
     TidyInstances,
@@ -130,13 +130,13 @@ pub(crate) enum OperationKind {
     RemoveMembers,
     /// Record on all hosts which data folders are in use.
     RecordDataFolders,
-    /// Restart instances because a command says so, one after another.
+    /// Restart instances at the user's request, one after another.
     RestartOnRequest,
     /// Wait until a role is healthy with the members of a host that is back.
     WaitUntilHealthy,
     /// Remove leaving voters, one after another.
     RemoveVoters,
-    /// Tell services that all instances have another security phase.
+    /// Notify services that all instances have reached a new security phase.
     CompleteSecurityPhase,
     /// Change topics, users and cluster-wide settings.
     ChangeResources,
@@ -169,13 +169,13 @@ pub(crate) enum PlanSection {
     BeforeRoles,
     /// Changes of instances, role by role.
     Roles,
-    /// What needs all roles to be started.
+    /// Operations that need all roles to be started.
     AfterRoles,
     /// Removal of voters, once all roles are changed.
     Voters,
-    /// What drivers change once all services run, such as topics.
+    /// Changes that drivers make once all services run, such as topics.
     Resources,
-    /// The instances of apps and of other clients of these topics.
+    /// The instances of apps and of other services that are clients of topics.
     Apps,
     /// The cleanup of the cluster as a whole.
     Cluster,
@@ -244,7 +244,7 @@ pub(crate) enum Dependency {
     DataRecords(ServiceName),
     /// The operations that record data folders, of all services.
     AllDataRecords,
-    /// The operation that is sorted directly before, whatever it is.
+    /// The operation that is sorted directly before this one, whatever its kind.
     Previous,
     /// All operations.
     Everything,
@@ -267,7 +267,7 @@ impl Dependency {
                 kind == OperationKind::RecordDataFolders && is_of(service)
             }
             Self::AllDataRecords => kind == OperationKind::RecordDataFolders,
-            // Only the scheduler knows which one that is.
+            // Only the scheduler knows which operation is the previous one.
             Self::Previous => false,
             Self::Everything => true,
         }
@@ -277,38 +277,40 @@ impl Dependency {
 /// Whether the files of starting instances are written in a wave of their own, before the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum EarlyConfiguration {
-    /// No: together with the start.
+    /// The files are written in the same wave as the start.
     #[default]
     Never,
-    /// If the start has to wait for other operations.
+    /// The files are written early if the start has to wait for other operations.
     WhileWaiting,
-    /// Yes, since instances on one host share files.
+    /// The files are always written early, since instances on one host share files.
     Always,
 }
 
 /// A change of the cluster: steps on hosts, their conditions, and the operations that come first.
 #[derive(Debug, Clone)]
 pub(crate) struct Operation {
-    /// What kind of change it is.
+    /// The operation's kind.
     pub kind: OperationKind,
-    /// Its part of the plan; usually that of its kind.
+    /// The operation's section of the plan; usually the section of its kind.
     pub section: PlanSection,
-    /// The service that it changes.
+    /// The service that the operation changes.
     pub service: Option<ServiceName>,
-    /// Its place in its section: the position of its service or role, then that of its member.
+    /// The operation's sort position in its section: the position of its service or role, then that
+    /// of its member.
     pub position: [usize; 2],
-    /// What must be done on all hosts before.
+    /// The operations that must first complete on all hosts.
     pub after: Vec<Dependency>,
-    /// What must be done on the same host before.
+    /// The operations that must first complete on the same host.
     pub after_on_host: Vec<Dependency>,
-    /// Whether its files are written in a wave of their own before it.
+    /// Whether the operation's files are written in a separate, earlier wave.
     pub early_configuration: EarlyConfiguration,
-    /// Its steps with their gates and readiness probes. The scheduler adds which waves it follows.
+    /// The operation's steps, gates and readiness probes. The scheduler fills in the wave's
+    /// dependencies.
     pub wave: Wave,
 }
 
 impl Operation {
-    /// Creates an operation that waits for no other one.
+    /// Creates an operation without dependencies.
     pub fn new(kind: OperationKind, wave: Wave) -> Self {
         Self {
             kind,
@@ -322,7 +324,7 @@ impl Operation {
         }
     }
 
-    /// Creates an operation from a title and steps on hosts; it waits for no other one.
+    /// Creates an operation without dependencies from a title and steps on hosts.
     pub fn on_hosts(kind: OperationKind, title: impl Into<String>, batches: Vec<Batch>) -> Self {
         let wave = Wave {
             title: title.into(),
@@ -345,20 +347,21 @@ impl Operation {
     }
 }
 
-/// The operations collected for a stage so far, and the number of things that need no change.
+/// The operations collected for a stage so far, and the number of resources that need no change.
 #[derive(Debug, Default)]
 pub(crate) struct FoundOperations {
     /// The operations, in any order.
     pub operations: Vec<Operation>,
-    /// The number of things that need no change.
+    /// The number of resources that need no change.
     pub unchanged: usize,
 }
 
 impl FoundOperations {
-    /// Makes the changes of a service's instances wait for the topics and users, which it uses.
+    /// Makes the changes of a client service's instances wait for the topics and users that it
+    /// uses.
     pub fn move_behind_resources(&mut self, client: &ServiceName) {
         let of_client = Dependency::Service(client.clone());
-        // Recorded before the first start, a data folder would count as lost.
+        // If a data directory were recorded before the first start, it would count as lost.
         let data_records = Dependency::DataRecords(client.clone());
         for operation in &mut self.operations {
             if of_client.includes(operation) || data_records.includes(operation) {

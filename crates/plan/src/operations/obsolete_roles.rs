@@ -13,18 +13,19 @@ use super::member_removal::removal_steps;
 use super::stage_context::{StageContext, unit_batch};
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds the operations that stop and delete all members of such roles, and then run the undo hook.
+/// Adds the operations that stop and delete all members of obsolete roles, and then run the undo
+/// hook.
 pub(crate) fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let leaving = stage.leaving.iter();
-    let roles = leaving.map(|one| RoleRef::of_instance(&one.member.id));
+    let roles = leaving.map(|instance| RoleRef::of_instance(&instance.member.id));
     let obsolete: BTreeSet<RoleRef> = roles.filter(|role| !stage.context.has_role(role)).collect();
 
     for (position, role) in obsolete.iter().enumerate() {
         let members = stage.leaving.iter();
-        let members = members.filter(|one| role.includes(&one.member.id));
-        let batches = members.map(|one| {
-            let mut batch = unit_batch(one, UnitChange::Stop, "the role no longer exists");
-            batch.steps.extend(removal_steps(stage, one));
+        let members = members.filter(|instance| role.includes(&instance.member.id));
+        let batches = members.map(|instance| {
+            let mut batch = unit_batch(instance, UnitChange::Stop, "the role no longer exists");
+            batch.steps.extend(removal_steps(stage, instance));
             batch
         });
         let wave = Wave {
@@ -50,17 +51,17 @@ pub(crate) fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut F
     }
 }
 
-/// The hook runs on the service's first instance.
+/// Creates the operation that runs a migration's undo hook on the service's first instance.
 fn undo_operation(stage: &StageContext<'_>, role: &RoleRef, undo: &MigrationUndoHook) -> Operation {
     let mut desired = stage.desired.iter();
-    let first = desired.find(|one| one.member.id.service == role.service);
+    let first = desired.find(|instance| instance.member.id.service == role.service);
     let batch = first.map(|first| {
         let member = &first.member;
         let cluster = stage.context.cluster;
         let paths = HostPaths::new(cluster, &cluster.hosts[&member.id.host]);
         let marker = init_marker_path(&paths.unit_state_folder(&member.unit), "undo");
 
-        // Without its marker, the hook runs even if it ran before.
+        // Remove the marker, so that the hook runs even if it ran before.
         let forget = Step::remove(marker.clone());
         let run = Step::Once {
             name: undo.text.clone(),

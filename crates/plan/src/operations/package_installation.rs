@@ -1,4 +1,4 @@
-//! Installs packages: what is sent to hosts, unpacked and linked.
+//! Plans the steps that upload, unpack and link packages on hosts.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,8 @@ pub(crate) fn push_package_installation(
     Ok(())
 }
 
-/// The last stage installs all packages, the others only those that their role needs.
+/// Whether a stage installs a service's package. The last stage installs all packages, earlier
+/// stages only those that their role needs.
 fn is_package_needed(stage: &StageContext<'_>, service: &ServiceName) -> bool {
     let Some(role) = &stage.stage.only else {
         return true;
@@ -149,14 +150,16 @@ fn push_package(
     Ok(())
 }
 
-/// Earlier versions gave a service its packages. Its configuration folder tells, which it got too.
+/// Returns the steps that make root the owner of a service's packages. Earlier versions of sdtd
+/// made the service's user the owner of its packages and of its configuration directory, so the
+/// owner of that directory shows whether this is needed.
 fn return_packages_to_root(
     stage: &StageContext<'_>,
     host: &Host,
     facts: &HostFacts,
     service: &ServiceName,
 ) -> Option<Vec<Step>> {
-    // Trees that others can't read have the service's secret files.
+    // Trees that are not world-readable hold the service's secret files, and are skipped.
     const SCRIPT: &str = r#"#!/bin/sh
 exec find "$STORE" -mindepth 1 -maxdepth 1 -type d -user "$OWNER" -perm -o=r \
   -exec chown -hR 0:0 {} + -exec chmod -R go-w,ug-s {} +

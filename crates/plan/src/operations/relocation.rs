@@ -1,4 +1,4 @@
-//! The stops and hooks of a cluster that was carried to another network
+//! The stops and hooks for a cluster that has moved to another network
 //! (`transitions/relocation.rs`).
 
 use sdtd_catalog::hook_environment;
@@ -16,8 +16,8 @@ use super::schedule::schedule;
 use super::stage_context::RoleContext;
 use super::start_stop::{InstanceSelection, push_stops};
 
-/// The seconds that a hook may take to correct the addresses in the data of an instance.
-const READDRESS_WITHIN: u64 = 600;
+/// The timeout, in seconds, of the hook that corrects the addresses in an instance's data.
+const READDRESS_TIMEOUT: u64 = 600;
 
 /// Returns the waves that stop all instances, and the facts after them.
 pub(crate) fn stop_waves(input: PlanInput<'_>, view: &ClusterView) -> (Vec<Wave>, Facts) {
@@ -30,7 +30,7 @@ pub(crate) fn stop_waves(input: PlanInput<'_>, view: &ClusterView) -> (Vec<Wave>
     for host in facts.values_mut() {
         if let Some(record) = &host.record {
             host.listening
-                .retain(|one| !record.ports.contains(&one.port));
+                .retain(|listener| !record.ports.contains(&listener.port));
         }
     }
     (waves, facts)
@@ -54,7 +54,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// The hook is on the host only meanwhile, since most clusters never need it.
+    /// Returns the steps that run the `readdress_hook`. The hook is installed only temporarily,
+    /// since most clusters never need it.
     fn readdress_steps(&self, member: &InstanceView) -> Option<Vec<Step>> {
         let context = self.stage.context;
         let hook = self.spec.readdress_hook.as_ref()?;
@@ -83,7 +84,7 @@ impl RoleContext<'_> {
             marker: marker.clone(),
             user: member.user.clone(),
             env,
-            within: READDRESS_WITHIN,
+            within: READDRESS_TIMEOUT,
         };
         let text = folder.text_file(hook)?;
         Some(with_temporary_hook(

@@ -1,4 +1,5 @@
-//! Keeps replaced hosts from running what their replacement runs: their units start at boot.
+//! Disables the units on replaced hosts, which would otherwise start at boot and duplicate the
+//! instances on their replacements.
 
 use sdtd_plan_model::UnitChange;
 
@@ -7,8 +8,8 @@ use crate::desired::compare::StepCollector;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Seconds in which the replaced instances have to stop.
-const WITHIN: u64 = 30;
+/// The stop timeout of replaced instances, in seconds.
+const STOP_TIMEOUT: u64 = 30;
 
 /// Adds the operation that disables the units on replaced hosts which are reachable again.
 pub(crate) fn push_replaced_host_shutdown(stage: &StageContext<'_>, found: &mut FoundOperations) {
@@ -24,7 +25,7 @@ pub(crate) fn push_replaced_host_shutdown(stage: &StageContext<'_>, found: &mut 
         for unit in facts.record.iter().flat_map(|record| &record.units) {
             let state = facts.units.get(unit);
             if state.is_some_and(|state| state.active || state.enabled) {
-                steps.add_unit_change(unit, UnitChange::Disable, WITHIN);
+                steps.add_unit_change(unit, UnitChange::Disable, STOP_TIMEOUT);
             }
         }
         if let Some(mut batch) = found.batch_on(name, steps) {

@@ -18,8 +18,9 @@ use crate::input::roll_options::RollOptions;
 
 use super::stage_context::RoleContext;
 
-/// The fewest members for which gates help: with fewer, a restart always interrupts the service.
-const MEMBERS_FOR_GATES: usize = 3;
+/// The minimum number of members for which gates help: with fewer, a restart always interrupts the
+/// service.
+const MIN_MEMBERS_FOR_GATES: usize = 3;
 
 /// The conditions under which members of one role may go down.
 pub(super) struct RestartGates<'a> {
@@ -29,7 +30,7 @@ pub(super) struct RestartGates<'a> {
     width: u16,
     /// The probes to pass before a member goes down.
     before: Vec<Probe>,
-    /// The probes that it must pass once it is back.
+    /// The probes that a member must pass once it is back.
     ready: Vec<Probe>,
     /// Whether unhealthy members may go first, behind the descriptor's gates for that case.
     allows_unhealthy_first: bool,
@@ -53,7 +54,7 @@ impl<'a> RestartGates<'a> {
         Self::new(role, spec, &RollOptions::default())
     }
 
-    /// Makes a rolling restart of a wave whose batches restart members.
+    /// Turns a wave whose batches restart members into a rolling restart.
     pub(super) fn rolling_restart(&self, wave: Wave) -> Wave {
         let lifecycle = &self.spec.lifecycle;
         let unhealthy_first = self.spec.restart.unhealthy_first.clone();
@@ -85,7 +86,7 @@ impl<'a> RestartGates<'a> {
         }
     }
 
-    /// Adds what the role's driver does once members are back, such as an election of leaders.
+    /// Adds the driver's post-restart action, such as a leader election.
     pub(super) fn with_action_after_restart(&self, mut wave: Wave) -> Wave {
         // Without batches the wave must stay empty, so that it is dropped.
         if let Some(action) = self.spec.lifecycle.after_restart()
@@ -104,7 +105,7 @@ impl<'a> RoleContext<'a> {
         let options = &self.stage.input.options.roll_options;
         let mut gates = RestartGates::new(self.role, self.spec, options);
 
-        // While members come and go one at a time, some of them serve nobody for a moment by
+        // While members join and leave one at a time, some of them are briefly out of service by
         // design.
         if !self.stage.stage.is_final() {
             gates.width = 1;
@@ -132,17 +133,18 @@ impl<'a> RoleContext<'a> {
         gates
     }
 
-    /// Whether the other members can go on while one restarts.
+    /// Whether the role has enough members to stay available while one restarts.
     pub(super) fn has_enough_members_for_gates(&self) -> bool {
-        self.member_count() >= MEMBERS_FOR_GATES
+        self.member_count() >= MIN_MEMBERS_FOR_GATES
     }
 
     /// Returns the probes that a joining member must pass; `None` unless it joins a static quorum.
     pub(super) fn join_probes(&self) -> Option<Vec<Probe>> {
         let join_rules = self.spec.scalable_static_quorum()?;
-        Some(match self.has_enough_members_for_gates() {
-            true => join_rules.joined.clone(),
-            false => join_rules.second_joined.clone(),
+        Some(if self.has_enough_members_for_gates() {
+            join_rules.joined.clone()
+        } else {
+            join_rules.second_joined.clone()
         })
     }
 
@@ -157,16 +159,17 @@ impl<'a> RoleContext<'a> {
         Some(refill.started.clone())
     }
 
-    /// When one of the two restarts, it could elect the third, which the other does not know yet.
+    /// Whether this stage adds a third member. When one of the two existing members restarts, it
+    /// could elect the third, which the other member does not know yet.
     fn grows_from_two_to_three(&self) -> bool {
         let stage = self.stage.stage;
         let joins = !stage.placement.joining.is_empty();
         let is_own_stage = stage.announced_to.is_empty() && stage.only.as_ref() == Some(self.role);
-        is_own_stage && joins && self.member_count() == MEMBERS_FOR_GATES
+        is_own_stage && joins && self.member_count() == MIN_MEMBERS_FOR_GATES
     }
 
     fn shrinks_from_three_to_two(&self) -> bool {
-        !self.leaving_members().is_empty() && self.member_count() + 1 == MEMBERS_FOR_GATES
+        !self.leaving_members().is_empty() && self.member_count() + 1 == MIN_MEMBERS_FOR_GATES
     }
 
     /// Returns the probes that replace the usual gate while a quorum has, or just had, fewer than
@@ -183,7 +186,8 @@ impl<'a> RoleContext<'a> {
             return None;
         }
 
-        // A restart interrupts the service for a moment; the other member must be there to go on.
+        // A restart briefly interrupts the service; the other member must be up for the service to
+        // resume.
         let mut probes = Vec::new();
         for probe in &join_rules.second_joined {
             probes.push(Probe::Others(Box::new(probe.clone())));

@@ -1,4 +1,4 @@
-//! Collects all that the members of a role need in a stage.
+//! Collects the operations that the members of a role need in a stage.
 //!
 //! Each instance is compared with its host, and gets one [`InstanceChange`]. The instances with the
 //! same change share an operation: stopped ones start together, and changed ones get a rolling
@@ -63,16 +63,16 @@ pub(crate) fn push_role_changes(
     role.push_member_removal(found);
 }
 
-/// What the instances of a role need, each with the change to which it belongs.
+/// The steps and driver changes for a role's instances, each tagged with its kind of change.
 struct RoleChanges {
     /// The steps of each instance.
     batches: Vec<(InstanceChange, Batch)>,
-    /// The changes that drivers make for them.
+    /// The changes that drivers make for the instances.
     driver_changes: Vec<(InstanceChange, ResourceChange)>,
 }
 
 impl RoleChanges {
-    /// Compares all instances of a role. It also counts the unchanged things in `found`, and drops
+    /// Compares all instances of a role. Also counts the unchanged resources in `found`, and drops
     /// reinitialized instances from `lists`.
     fn compare(
         role: &RoleContext<'_>,
@@ -142,8 +142,9 @@ impl RoleChanges {
         }
     }
 
-    /// Returns the readiness probes for starting members of a static quorum, if others restart
-    /// after them. They can't wait for the whole quorum, which may need these restarts.
+    /// Returns the readiness probes for starting members of a static quorum, if other members
+    /// restart after them. The starting members can't wait for the whole quorum, which may need
+    /// those restarts.
     fn probes_before_restarts(&self, role: &RoleContext<'_>) -> Option<Vec<Probe>> {
         let mut changes = self.batches.iter().map(|(change, _)| *change);
         let restarts = changes.any(|change| change == InstanceChange::Restart);
@@ -163,8 +164,8 @@ fn after_data_records(role: &RoleContext<'_>, mut operation: Operation) -> Opera
     let records = role.own_and_needed_services().map(Dependency::DataRecords);
     operation.after_on_host.extend(records);
     if operation.kind == OperationKind::ReinitializeMembers {
-        // It changes the host's list of data folders, as the records of all earlier services leave
-        // it.
+        // Reinitialization edits the host's list of data directories, so it must wait until all
+        // earlier services have written that list.
         operation.after_on_host.push(Dependency::AllDataRecords);
     }
     operation
@@ -176,11 +177,16 @@ fn early_configuration(role: &RoleContext<'_>, change: InstanceChange) -> EarlyC
     }
 
     let mut hosts = BTreeSet::new();
-    let mut instances = role.stage.desired.iter().map(|one| &one.member.id);
+    let mut instances = role
+        .stage
+        .desired
+        .iter()
+        .map(|instance| &instance.member.id);
     let shares_host =
         instances.any(|id| id.service == role.role.service && !hosts.insert(&id.host));
-    match shares_host {
-        true => EarlyConfiguration::Always,
-        false => EarlyConfiguration::WhileWaiting,
+    if shares_host {
+        EarlyConfiguration::Always
+    } else {
+        EarlyConfiguration::WhileWaiting
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn push_rollback_state_saving(
             continue;
         };
 
-        // Only root may read it: it has the secrets of the saved files.
+        // Only root may read the saved state: the saved files contain secrets.
         let file = DesiredFile {
             mode: "0600".to_owned(),
             ..sdtd_file(paths.previous_state_file(), state.to_text())
@@ -39,9 +39,10 @@ pub(crate) fn push_rollback_state_saving(
         batches.extend(found.batch_on(name, steps));
     }
 
-    let kind = match previous.values().any(PreviousHostState::adds_services) {
-        true => OperationKind::SaveAddedServices,
-        false => OperationKind::UpdateRollbackState,
+    let kind = if previous.values().any(PreviousHostState::adds_services) {
+        OperationKind::SaveAddedServices
+    } else {
+        OperationKind::UpdateRollbackState
     };
     push_rollback_state_update(kind, "save the state for a rollback", batches, found);
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. Operations are sorted by their section, the position of their service, role and member, and
 //!    their kind.
-//! 2. Each dependency stands for the operations before it that it names. So there are no cycles.
+//! 2. A dependency matches only operations that are sorted earlier, so there are no cycles.
 //! 3. Files of instances whose start must wait are written meanwhile, in a wave of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,8 +35,8 @@ pub fn schedule(
     waves.map(|operation| operation.wave).collect()
 }
 
-/// Appends waves that were scheduled by themselves, such as those of a stage. They wait for all
-/// waves before them.
+/// Appends waves that were scheduled separately, such as those of a stage. The appended waves wait
+/// for all existing waves.
 pub(crate) fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
     let before = all.len();
     for mut wave in waves {
@@ -45,7 +45,7 @@ pub(crate) fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
         }
         wave.after.splice(0..0, 0..before);
 
-        // Titles tell waves apart, so one that exists already gets a number.
+        // Titles identify waves, so a duplicate title gets a number.
         let title = wave.title.clone();
         let mut number = 1;
         while all.iter().any(|other| other.title == wave.title) {
@@ -62,7 +62,7 @@ fn sort_key(operation: &Operation) -> (PlanSection, [usize; 2], OperationKind) {
 
 struct Scheduler<'a> {
     facts: &'a BTreeMap<HostName, HostFacts>,
-    /// An operation's index here is that of its wave.
+    /// The scheduled operations. An operation's index here is the index of its wave.
     scheduled: Vec<Operation>,
 }
 
@@ -100,7 +100,10 @@ impl Scheduler<'_> {
     fn waves_of(&self, dependencies: &[Dependency]) -> BTreeSet<usize> {
         let mut waves = BTreeSet::new();
         for (index, other) in self.scheduled.iter().enumerate() {
-            if dependencies.iter().any(|one| one.includes(other)) {
+            if dependencies
+                .iter()
+                .any(|dependency| dependency.includes(other))
+            {
                 waves.insert(index);
             }
         }
@@ -127,7 +130,8 @@ impl Scheduler<'_> {
                 continue;
             }
 
-            // To enable a unit, systemd reads all units again. That can be done meanwhile too.
+            // Enabling a unit makes systemd reload all units. Do that early too, while the start is
+            // waiting.
             let facts = self.facts.get(&batch.host);
             if facts.is_some_and(|facts| facts.systemd)
                 && let Some(Step::Unit { unit, to, within }) = batch.steps.first()
@@ -140,7 +144,7 @@ impl Scheduler<'_> {
                 });
             }
 
-            // One batch a host, and each file once: instances may share some.
+            // Use one batch per host, and write each file once: instances may share files.
             match batches.iter_mut().find(|other| other.host == batch.host) {
                 Some(other) => {
                     steps.retain(|step| !other.steps.contains(step));
@@ -171,7 +175,8 @@ impl Scheduler<'_> {
     }
 
     /// Returns the scheduled operations that may write files of a service's instances, by index. If
-    /// the files of a start were split off, it is the operation with these.
+    /// the files of a start were split off, the split-off operation is returned instead of the
+    /// start.
     fn waves_with_files(
         &self,
         service: Option<&ServiceName>,
@@ -211,7 +216,8 @@ impl Operation {
 
 #[cfg(test)]
 mod tests {
-    //! Schedules a small cluster by hand: a store on two hosts, and an app with two roles that needs it.
+    //! Schedules a hand-built cluster: a store on two hosts, and an app with two roles that depends
+    //! on the store.
 
     use std::collections::BTreeMap;
 
@@ -303,7 +309,8 @@ mod tests {
         HOSTS.map(host).into()
     }
 
-    /// Describes waves: title, waves before on all hosts, waves before on the same host, and steps on one host.
+    /// Describes each wave: its title, its dependencies on all hosts and on the same host, and its
+    /// number of steps on one host.
     fn describe(waves: &[Wave]) -> Vec<String> {
         let describe = |wave: &Wave| {
             let (after, on_host) = (&wave.after, &wave.after_on_host);
@@ -314,24 +321,24 @@ mod tests {
     }
 
     #[test]
-    fn operations_wait_for_those_that_they_name() {
+    fn operations_wait_for_their_dependencies() {
         let waves = schedule(operations(), &facts());
         let expected = [
             "install store: [] [], 1",
             "install app: [] [], 1",
-            // Nothing to wait for: its files are written with its start.
+            // No dependencies, so the files are written in the same wave as the start.
             "start store.node: [] [0], 2",
-            // Its file, and the enabling of its unit.
+            // Two steps: the role's file, and enabling its unit.
             "configure app.head: [] [1], 2",
             "start app.head: [2] [1, 3], 1",
-            // Its only file is shared, and written by then.
+            // The role's only file is shared, and has been written already.
             "start app.hand: [2, 4] [1], 1",
         ];
         assert_eq!(describe(&waves), expected);
     }
 
     #[test]
-    fn an_operation_can_wait_for_whatever_is_sorted_before_it() {
+    fn previous_dependency_follows_sort_order() {
         let in_turn = [("c", 2), ("a", 0), ("b", 1)]
             .map(|(name, position)| install(name, position).after([Dependency::Previous]));
         let expected = [
@@ -343,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_in_which_operations_are_found_does_not_matter() {
+    fn schedule_is_independent_of_input_order() {
         let expected = schedule(operations(), &facts());
         for first in 0..operations().len() {
             for second in 0..operations().len() {

@@ -18,8 +18,8 @@ use crate::view::cluster_view::view_of_placement;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind, PlanSection};
 
-/// The seconds that the hook after a phase may take.
-const HOOK_WITHIN: u64 = 300;
+/// The timeout, in seconds, of the hook that runs after a security phase.
+const HOOK_TIMEOUT: u64 = 300;
 
 /// Returns the step that issues or removes an instance's certificate; `None` if it needs neither.
 pub(super) fn certificate_step(
@@ -57,7 +57,7 @@ pub(crate) fn push_security_phase_completion(
 
     let mut wave = Wave {
         title: "complete the phase".to_owned(),
-        within: HOOK_WITHIN,
+        within: HOOK_TIMEOUT,
         ..Wave::default()
     };
 
@@ -107,7 +107,7 @@ fn hook_batch(
         previous.to_string(),
     );
 
-    // Without its marker, the hook runs even if it ran before.
+    // Remove the marker, so that the hook runs even if it ran before.
     let forget = Step::remove(marker.clone());
     let run = Step::Once {
         name: format!("update the permissions of {}", member.id.service),
@@ -115,12 +115,12 @@ fn hook_batch(
         marker,
         user: member.user.clone(),
         env,
-        within: HOOK_WITHIN,
+        within: HOOK_TIMEOUT,
     };
     super::host_batch(&member.id.host, vec![forget, run])
 }
 
-/// Puts the security step, if there is one, before the titles of all operations, and gives them the
+/// During a security step, prefixes the titles of all operations with the step's name, and sets the
 /// view with which their probes connect.
 pub(crate) fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let input = stage.input;

@@ -1,13 +1,13 @@
 //! The waves that remove services which have left the inventory.
 //!
-//! 1. Before all other changes, the services stop, each before those that it needs, and lose their
-//!    units and files. This frees memory and ports, and works whatever else fails.
-//! 2. The usual stages follow. They take the services out of the files of others, such as the
-//!    routes of a load balancer, and delete the packages that nothing uses.
-//! 3. After them, when all stores run, the services' state in these is deleted, then the data that
-//!    the user named, and last what the records say.
+//! 1. Before all other changes, the services stop, dependents first, and their units and files are
+//!    removed. This frees memory and ports, and works whatever else fails.
+//! 2. The usual stages follow. They remove the services from the files of other services, such as
+//!    the routes of a load balancer, and delete the packages that nothing uses.
+//! 3. After the stages, when all stores run, the services' state in those stores is deleted, then
+//!    the data that the user named, and last the services' entries in the records.
 //!
-//! Each step can be repeated, and only what a host's ledger lists is removed.
+//! Each step is idempotent, and only what a host's ledger lists is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,10 +42,10 @@ use crate::transitions::secret_settings::secrets_file_text_without;
 
 use super::host_preparation::{record_text, system_file_owner, with_temporary_hook};
 
-/// The seconds that a store may take to delete the paths of one service.
-const DELETE_WITHIN: u64 = 600;
+/// The timeout, in seconds, for a store to delete the paths of one service.
+const DELETE_TIMEOUT: u64 = 600;
 
-/// The files in a unit's state folder that only a unit which exists needs.
+/// The files in a unit's state directory that are no longer needed once the unit is removed.
 pub(crate) const UNIT_STATE_FILES: [&str; 6] = [
     "ctl",
     "wanted",
@@ -72,8 +72,10 @@ pub(crate) fn services_to_remove(input: PlanInput<'_>) -> Result<Vec<RemovedServ
     }
 
     let added = added_services(input.cluster, input.facts);
-    let mut others = removed.iter().filter(|one| !added.contains(&one.name));
-    if let Some(other) = others.find(|one| !one.is_package()) {
+    let mut others = removed
+        .iter()
+        .filter(|service| !added.contains(&service.name));
+    if let Some(other) = others.find(|service| !service.is_package()) {
         let cause = format!("{} is no longer in the inventory", other.name);
         let help = "put it back for the rollback, or remove it with `sdtd deploy`";
         let problem = Problem::new(ErrorCode::RollbackRefused, cause).with_help(help);
@@ -83,8 +85,8 @@ pub(crate) fn services_to_remove(input: PlanInput<'_>) -> Result<Vec<RemovedServ
     Ok(removed)
 }
 
-/// Refuses a returning service without a member that has data: only running members can hand theirs
-/// over.
+/// Refuses to re-add a service without one of the members that have kept data: only running members
+/// can hand their data over.
 pub(crate) fn missing_member_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let returning = returning_services(input);
     if returning.is_empty() {
@@ -108,7 +110,10 @@ pub(crate) fn stop_waves(input: PlanInput<'_>, services: &[RemovedService]) -> V
     let mut waves = Vec::new();
     for service in services {
         let roles = service.footprints.values().next();
-        for role in roles.into_iter().flat_map(|one| one.roles.iter().rev()) {
+        for role in roles
+            .into_iter()
+            .flat_map(|footprint| footprint.roles.iter().rev())
+        {
             let role_ref = RoleRef {
                 service: service.name.clone(),
                 role: role.name.clone(),
@@ -156,14 +161,15 @@ fn stop_batch(input: PlanInput<'_>, id: &InstanceId, within: u64) -> Option<Batc
 }
 
 fn describe_reason(input: PlanInput<'_>, service: &ServiceName) -> String {
-    match input.options.is_rollback {
-        true => format!("the last change added {service}"),
-        false => format!("{service} is no longer in the inventory"),
+    if input.options.is_rollback {
+        format!("the last change added {service}")
+    } else {
+        format!("{service} is no longer in the inventory")
     }
 }
 
-/// Returns the waves that stop these services and remove all of them but their data, to run in
-/// sequence, and the facts after them.
+/// Returns the sequential waves that stop these services and remove everything but their data, and
+/// the predicted facts after those waves.
 pub(crate) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> (Vec<Wave>, Facts) {
     for service in services {
         debug!(
@@ -175,7 +181,7 @@ pub(crate) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> 
     }
 
     let mut waves = stop_waves(input, services);
-    // Instances that stay may run from a package until they restart.
+    // Packages are removed later: remaining instances may run from a package until they restart.
     for service in services.iter().filter(|service| !service.is_package()) {
         let title = format!("remove {}", service.name);
         waves.extend(wave_on_hosts(input, title, |host| {
@@ -184,7 +190,8 @@ pub(crate) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> 
     }
 
     let mut facts = facts_after_waves(input.facts, &waves, &[]);
-    // A new service may take their ports. Facts don't tell for which unit a process listens.
+    // A new service may reuse the freed ports. The facts don't say which unit a listener belongs
+    // to, so drop the listeners on all recorded ports.
     for batch in waves.iter().flat_map(|wave| &wave.batches) {
         if batch.instance.is_some()
             && let Some(host) = facts.get_mut(&batch.host)
@@ -201,7 +208,7 @@ pub(crate) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> 
 /// `input` has the facts after all stages, and `view` is the cluster then.
 ///
 /// # Errors
-/// When a service that has state of theirs can't delete it.
+/// When a store that holds state of a removed service can't delete that state.
 pub(crate) fn last_waves(
     input: PlanInput<'_>,
     view: &ClusterView,
@@ -220,7 +227,8 @@ pub(crate) fn last_waves(
         host.leftover_steps(services, &needed)
     }));
 
-    // While one record names a service, the next run cleans these lists on all hosts again.
+    // The records are updated last: as long as any record names a service, the next run cleans
+    // these lists on all hosts again.
     let title = "forget the data and secrets of the removed services";
     waves.extend(wave_on_hosts(input, title, |host| {
         host.forgetting_steps(services)
@@ -232,8 +240,8 @@ pub(crate) fn last_waves(
     Ok(waves)
 }
 
-/// Returns the wave that ends a rollback of added services: it deletes the state that names them.
-/// Until then, an interrupted rollback needs that state to go on.
+/// Returns the wave that ends a rollback of added services by deleting the saved state that names
+/// them. Until then, an interrupted rollback needs that state to resume.
 pub(crate) fn rollback_end_wave(input: PlanInput<'_>) -> Option<Wave> {
     let is_due = input.options.is_rollback
         && input.options.instances_to_roll_back.is_empty()
@@ -241,7 +249,11 @@ pub(crate) fn rollback_end_wave(input: PlanInput<'_>) -> Option<Wave> {
     wave_on_hosts(input, "remove the saved state", |host| {
         let path = host.paths.previous_state_file();
         let exists = host.facts.files.contains_key(&path);
-        Vec::from_iter((is_due && exists).then(|| Step::remove(path)))
+        if is_due && exists {
+            vec![Step::remove(path)]
+        } else {
+            Vec::new()
+        }
     })
 }
 
@@ -285,7 +297,7 @@ fn external_deletion_waves(
 }
 
 /// Returns the batch in which `member` of a store deletes the paths of the service `owner`; `None`
-/// if the store has no hook for that. The hook is on the host only meanwhile.
+/// if the store has no `delete_hook`. The hook is installed only temporarily.
 fn deletion_batch(
     input: PlanInput<'_>,
     member: &InstanceView,
@@ -325,7 +337,7 @@ fn deletion_batch(
         marker: marker.clone(),
         user: member.user.clone(),
         env,
-        within: DELETE_WITHIN,
+        within: DELETE_TIMEOUT,
     });
     steps.extend(certificate.map(|_| Step::remove(key_path)));
     let text = folder.text_file(hook)?;
@@ -339,8 +351,8 @@ fn deletion_batch(
     })
 }
 
-/// Returns a wave with the steps of each listed, reachable host; `None` if none has any.
-/// Other hosts are cleaned as a whole.
+/// Returns a wave with the steps of each listed, reachable host; `None` if no host has steps.
+/// Unlisted hosts are cleaned as a whole elsewhere.
 fn wave_on_hosts(
     input: PlanInput<'_>,
     title: impl Into<String>,
@@ -397,7 +409,8 @@ impl HostCleaner<'_> {
             let unit = self.paths.unit_name(id);
             places.push(self.paths.systemd_unit_file(&unit));
 
-            // Initialization steps would spoil the data if they were done again.
+            // Keep the markers with the data: repeating the initialization steps would corrupt the
+            // data.
             let state = self.paths.unit_state_folder(&unit);
             let mut roles = footprint.roles.iter();
             if !data.is_empty() && roles.any(|role| role.name == id.role && role.has_data) {
@@ -410,7 +423,7 @@ impl HostCleaner<'_> {
 
         let mut kept = self.recorded_data();
         kept.extend(data);
-        // The app has run since its folder was seen to be empty.
+        // The app may have written data since its directory was found empty, so check again.
         let unused = service.unused_data_on(&self.host.name, self.input.facts);
         let guards = unused
             .into_iter()
@@ -426,8 +439,8 @@ impl HostCleaner<'_> {
         steps
     }
 
-    /// Returns the steps that remove the data that are not kept, and the links and users of all
-    /// that the host no longer needs. `needed` are the services whose packages it still needs.
+    /// Returns the steps that remove the data that are not kept, and the links and users that the
+    /// host no longer needs. `needed` are the services whose packages the host still needs.
     fn leftover_steps(&self, all: &[RemovedService], needed: &BTreeSet<ServiceName>) -> Vec<Step> {
         let mut steps = Vec::new();
         let mut places = Vec::new();
@@ -451,14 +464,16 @@ impl HostCleaner<'_> {
                 steps.extend(units.map(|unit| Step::remove(self.paths.unit_state_folder(&unit))));
             }
 
-            // A package may stay in the cluster, and have been on this host only for the service.
+            // A package that stays in the cluster may have been on this host only for the removed
+            // service.
             for need in footprint
                 .needs
                 .iter()
                 .filter(|need| !needed.contains(*need))
             {
                 let recorded = self.recorded_footprints().find(|(name, _)| *name == need);
-                if let Some((name, package)) = recorded.filter(|(_, one)| one.roles.is_empty()) {
+                if let Some((name, package)) = recorded.filter(|(_, other)| other.roles.is_empty())
+                {
                     unused.insert(name, package);
                 }
             }
@@ -528,7 +543,7 @@ impl HostCleaner<'_> {
             steps.add_file(self.facts, &sdtd_file(path, list.to_text()), owner.as_ref());
         }
 
-        // An app may have encrypted data in other services with its secrets.
+        // An app's secrets are kept: it may have used them to encrypt data in other services.
         let is_app = |name| {
             self.facts
                 .record
@@ -582,7 +597,8 @@ impl HostCleaner<'_> {
         self.facts.record.iter().flat_map(|record| &record.services)
     }
 
-    /// Returns the data folders of all services: one may lie in a folder of another.
+    /// Returns the data directories of all services, since one service's data may be inside
+    /// another's directory.
     fn recorded_data(&self) -> Vec<&String> {
         let records = self.facts.record.iter();
         records.flat_map(|record| &record.data).collect()
@@ -592,7 +608,7 @@ impl HostCleaner<'_> {
         packages::service_of_package(self.input.catalog, self.facts, tree)
     }
 
-    /// Returns these places without those that a service which is not being removed uses too.
+    /// Returns these paths without those that a remaining service uses too.
     fn own_places(&self, places: &BTreeSet<String>, all: &[RemovedService]) -> Vec<String> {
         let mut places: Vec<String> = places.iter().cloned().collect();
         for (name, other) in self.recorded_footprints() {
@@ -603,14 +619,14 @@ impl HostCleaner<'_> {
         places
     }
 
-    /// Returns the steps that remove what the ledger lists in `places`, and the folders above that
-    /// sdtd created only for these. The folders in `kept` stay, with those above them.
+    /// Returns the steps that remove what the ledger lists in `places`, and the parent directories
+    /// that sdtd created only for them. The directories in `kept` stay, with their parents.
     fn removal_steps(&self, places: &[String], kept: &[&String]) -> Vec<Step> {
         let Some(ledger) = &self.facts.ledger else {
             return Vec::new();
         };
 
-        let is_taken = |path: &str| {
+        let is_removed = |path: &str| {
             places.iter().any(|place| is_within(path, place))
                 && !kept
                     .iter()
@@ -631,10 +647,10 @@ impl HostCleaner<'_> {
                 && places.iter().any(|place| is_within(place, folder))
                 && !is_within(&self.paths.state_folder(), folder)
                 && !is_within(&self.paths.package_store(), folder)
-                && below.all(|(path, claim)| *claim == PathClaim::Folder || is_taken(path))
+                && below.all(|(path, claim)| *claim == PathClaim::Folder || is_removed(path))
         };
 
-        ledger_removals(ledger, |path| is_taken(path) || is_emptied(path))
+        ledger_removals(ledger, |path| is_removed(path) || is_emptied(path))
     }
 }
 

@@ -1,10 +1,9 @@
-//! The data from which the operations of a stage are planned. It does not change meanwhile.
+//! The immutable data from which the operations of a stage are planned.
 
 use sdtd_catalog::RoleSpec;
 use sdtd_facts::HostFacts;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan_model::move_records::RoleMoves;
-use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
+use sdtd_plan_model::{Batch, RoleMoves, RoleRef, Step, UnitChange, Wave};
 
 use crate::desired::DesiredInstance;
 use crate::input::{PackageTrees, PlanInput};
@@ -13,7 +12,7 @@ use crate::render::context::RenderContext;
 
 use super::{Dependency, Operation, OperationKind};
 
-/// What the operations of a stage are planned from.
+/// The context for planning the operations of a stage.
 pub struct StageContext<'a> {
     /// The input of the plan.
     pub input: PlanInput<'a>,
@@ -23,13 +22,13 @@ pub struct StageContext<'a> {
     pub stage: &'a ScalingStage,
     /// The roles of the cluster, service by service in dependency order.
     pub roles: &'a [RoleRef],
-    /// The instances that exist at its end.
+    /// The instances that exist at the end of the stage.
     pub desired: &'a [DesiredInstance],
     /// The instances that exist now and leave.
     pub leaving: &'a [DesiredInstance],
     /// The package that each host runs each service from.
     pub trees: &'a PackageTrees,
-    /// Whether the cluster was carried to another network, and all its instances are stopped.
+    /// Whether the cluster has moved to another network, and all its instances are stopped.
     pub is_relocated: bool,
 }
 
@@ -56,21 +55,22 @@ impl<'a> StageContext<'a> {
     }
 }
 
-/// What the operations of one role in a stage are planned from.
+/// The context for planning the operations of one role in a stage.
 #[derive(Clone, Copy)]
 pub struct RoleContext<'a> {
     /// The stage.
     pub stage: &'a StageContext<'a>,
     /// The role.
     pub role: &'a RoleRef,
-    /// Its descriptor.
+    /// The role's descriptor.
     pub spec: &'a RoleSpec,
-    /// Its place among all roles.
+    /// The role's index among all roles.
     position: usize,
 }
 
 impl<'a> RoleContext<'a> {
-    /// Returns the role's instances at the end of the stage whose hosts answer, with their facts.
+    /// Returns the role's instances at the end of the stage that are on reachable hosts, with their
+    /// hosts' facts.
     pub fn reachable_instances(
         &self,
     ) -> impl Iterator<Item = (&'a DesiredInstance, &'a HostFacts)> + use<'a> {
@@ -79,15 +79,15 @@ impl<'a> RoleContext<'a> {
         self.stage
             .desired
             .iter()
-            .filter(|one| role.includes(&one.member.id))
-            .filter_map(|one| Some((one, facts.get(&one.member.id.host)?)))
+            .filter(|instance| role.includes(&instance.member.id))
+            .filter_map(|instance| Some((instance, facts.get(&instance.member.id.host)?)))
     }
 
     /// Returns the members of the role that leave in this stage.
     pub fn leaving_members(&self) -> Vec<&'a DesiredInstance> {
         let leaving = self.stage.leaving.iter();
         leaving
-            .filter(|one| self.role.includes(&one.member.id))
+            .filter(|instance| self.role.includes(&instance.member.id))
             .collect()
     }
 
@@ -111,7 +111,7 @@ impl<'a> RoleContext<'a> {
         [service].into_iter().chain(needs).cloned()
     }
 
-    /// Creates an operation of this role that waits for no other one.
+    /// Creates an operation of this role without dependencies.
     pub fn operation(
         &self,
         kind: OperationKind,
@@ -131,8 +131,9 @@ impl<'a> RoleContext<'a> {
 
     /// Creates an operation of this role with the usual dependencies.
     ///
-    /// It waits until replaced hosts are off, and for the earlier changes of its own service and of
-    /// those that it needs. On each host it also waits for the preparation and for their packages.
+    /// The operation waits until replaced hosts are disabled, and for the earlier changes of its
+    /// own service and of the services that it needs. On each host it also waits for the host's
+    /// preparation and for the packages of those services.
     pub fn operation_in_order(
         &self,
         kind: OperationKind,
@@ -142,8 +143,8 @@ impl<'a> RoleContext<'a> {
         let mut after = vec![Dependency::ReplacedHostsOff, Dependency::Firewall];
         after.extend(self.own_and_needed_services().map(Dependency::Service));
 
-        // The values that initialization steps use, and a security step, must be recorded
-        // everywhere before.
+        // The values that initialization steps use, and a security step, must first be recorded on
+        // all hosts.
         let mut steps = wave.batches.iter().flat_map(|batch| &batch.steps);
         if steps.any(|step| matches!(step, Step::Once { .. }))
             || self.stage.input.cluster.security.previous.is_some()

@@ -1,9 +1,9 @@
 //! The operations of `sdtd start`, `stop` and `restart`.
 //!
-//! 1. Roles start in the order in which they need each other, each ready before the next.
-//! 2. They stop in the reverse order, all members of a role at once and without gates.
-//! 3. A restart first starts what is stopped, since gates want the other members to be healthy.
-//!    Then it restarts what was running, behind the same gates as a deploy.
+//! 1. Roles start in dependency order; each role is ready before the next starts.
+//! 2. Roles stop in the reverse order, all members of a role concurrently and without gates.
+//! 3. A restart first starts the stopped instances, since gates require the other members to be
+//!    healthy. Then it restarts the instances that were running, behind the same gates as a deploy.
 
 use tracing::debug;
 
@@ -11,7 +11,6 @@ use sdtd_facts::HostFacts;
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleView, UnitChange, Wave};
 
 use crate::input::PlanInput;
-use crate::planning_context::catalog_role_spec;
 use crate::view::cluster_view::cluster_view;
 
 use super::command_plan::{
@@ -21,8 +20,8 @@ use super::drain::InstanceDrain;
 use super::restart_gates::RestartGates;
 use super::{FoundOperations, OperationKind};
 
-/// The instances that a command concerns: those of the named services, roles, instances or hosts.
-/// Without names it concerns all.
+/// The instances that a command applies to: those of the named services, roles, instances or hosts.
+/// An empty selection includes all instances.
 #[derive(Debug, Clone, Default)]
 pub struct InstanceSelection(pub Vec<String>);
 
@@ -139,7 +138,7 @@ fn push_starts(
 fn start_batch(input: PlanInput<'_>, role: &RoleView, member: &InstanceView) -> Batch {
     let mut steps = vec![unit_step(member, UnitChange::Start, role.stop_within)];
 
-    // An interrupted restart or maintenance may have left it drained.
+    // An interrupted restart or maintenance may have left the instance drained.
     if let Some(drain) = InstanceDrain::for_instance(input.cluster, input.catalog, member)
         && let Some(facts) = input.facts.get(&member.id.host)
         && drain.is_drained(facts)
@@ -156,7 +155,7 @@ fn push_restarts(
     found: &mut FoundOperations,
 ) {
     for (position, role) in view.roles.iter().enumerate() {
-        let Some(spec) = catalog_role_spec(input.catalog, &role.role) else {
+        let Some(spec) = input.catalog.role_spec(&role.role.service, &role.role.role) else {
             continue;
         };
         let batches = view

@@ -1,6 +1,6 @@
-//! Changes the votes of members in a list that their service keeps.
+//! Adds and removes the voters of a dynamic quorum, whose service keeps the voter list.
 //!
-//! A member gets its vote once it follows the leader, and gives it up before it leaves.
+//! A member becomes a voter once it follows the leader, and is removed as a voter before it leaves.
 
 use sdtd_catalog::descriptor::DynamicQuorumSpec;
 use sdtd_model::id::InstanceId;
@@ -12,8 +12,8 @@ use super::stage_context::RoleContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
 impl<'a> RoleContext<'a> {
-    /// Returns how members get their votes; `None` if the role has no list of voters, or a fixed
-    /// one.
+    /// Returns the spec of the role's dynamic quorum; `None` if the role has no voter list, or a
+    /// static one.
     fn dynamic_voter_list(&self) -> Option<&'a DynamicQuorumSpec> {
         let moves = self.stage.input.moves.get(self.role);
         let is_fixed = moves.is_some_and(|moves| moves.fixed);
@@ -21,7 +21,8 @@ impl<'a> RoleContext<'a> {
         quorum.filter(|_| !is_fixed)
     }
 
-    /// Whether an instance may change in this stage. While voters join, only these do.
+    /// Whether an instance may change in this stage. While voters join, only the joining ones
+    /// change.
     pub(super) fn is_changed_in_stage(&self, id: &InstanceId) -> bool {
         let stage = self.stage.stage;
         let joins = stage.placement.joining.contains(id);
@@ -98,7 +99,7 @@ impl<'a> RoleContext<'a> {
         found.push(operation.after([Dependency::AllServices]));
     }
 
-    /// Returns the operation in which these members give up their votes, one after another.
+    /// Returns the operation that removes these members from the voters, one after another.
     fn vote_removal(&self, kind: OperationKind, members: &[&InstanceId]) -> Operation {
         let mut wave = Wave::default();
         if let Some(votes) = self.dynamic_voter_list() {
@@ -113,8 +114,8 @@ impl<'a> RoleContext<'a> {
     }
 }
 
-/// Adds the operations in which leaving voters give up their votes and are removed, one after
-/// another. All who connect to them know the other voters by then.
+/// Adds the operations that remove leaving voters from the quorum and then from their hosts, one
+/// after another. By then, all clients of the quorum know the remaining voters.
 pub(crate) fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut FoundOperations) {
     if role.spec.scalable_dynamic_quorum().is_none() {
         return;
@@ -122,14 +123,15 @@ pub(crate) fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut Fou
 
     let kind = OperationKind::RemoveVoters;
     let leaving = role.leaving_members();
-    for (n, one) in leaving.iter().enumerate() {
-        let order = match n + 1 == leaving.len() {
-            true => RemovalOrder::Last,
-            false => RemovalOrder::OthersFollow,
+    for (n, voter) in leaving.iter().enumerate() {
+        let order = if n + 1 == leaving.len() {
+            RemovalOrder::Last
+        } else {
+            RemovalOrder::OthersFollow
         };
 
-        let give_up = role.vote_removal(kind, &[&one.member.id]);
-        let remove = role.member_removal(kind, &[*one], order);
+        let give_up = role.vote_removal(kind, &[&voter.member.id]);
+        let remove = role.member_removal(kind, &[*voter], order);
         for (step, mut operation) in [give_up, remove].into_iter().enumerate() {
             operation.position[1] = 2 * n + step;
             found.push(operation);

@@ -1,12 +1,13 @@
 //! The files that the inventory adds to a service (`files:`): where they are on a host, and how
 //! they get there.
 //!
-//! 1. A text that plans show lies in the folder `files` of the service's configuration.
-//! 2. The others, such as the jar of a Java agent or a key store, are sent together like a package.
-//!    So are the files of `folder` settings.
-//! 3. That package is named after what is in it. A change of one of its files gives all of them
-//!    another path, which restarts whoever reads one.
-//! 4. The jars and the Python requirements of jobs are packages of their own, named in the same way.
+//! 1. A text file, whose content plans show, is in the directory `files` of the service's
+//!    configuration.
+//! 2. Other files, such as the jar of a Java agent or a key store, are uploaded together as a
+//!    package. So are the files of `folder` settings.
+//! 3. That package is named after the hash of its content. A change of any of its files changes the
+//!    paths of all, which restarts every instance that uses one of them.
+//! 4. The jars and the Python requirements of jobs are separate packages, named in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ use sdtd_model::digest::sha256_hex;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::join_first;
 use sdtd_packages as artifact;
-use sdtd_packages::wheels::HostPlatform;
+use sdtd_packages::HostPlatform;
 use sdtd_plan_model::FolderClaim;
 
 use crate::desired::{DesiredFile, DesiredFolder, DesiredInstance};
@@ -135,7 +136,7 @@ fn extra_files_folder(catalog: &Catalog, service: &ServiceName, paths: &HostPath
 
 /// Returns by host the added text files that the inventory no longer has, and so the facts lack.
 ///
-/// Hosts are asked for them, to remove them or to restore them in a rollback.
+/// Hosts are queried for these files, to remove them or to restore them in a rollback.
 #[must_use]
 pub fn removed_extra_files(
     cluster: &Cluster,
@@ -205,7 +206,7 @@ pub(crate) fn obsolete_extra_files<'a>(
     old_files.filter_map(|path| Some((path, &facts.files.get(path)?.text)))
 }
 
-/// A host's own entries take precedence over those of the service.
+/// Returns a service's added files on a host. The host's entries override those of the service.
 fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, ExtraFile> {
     let mut files = service.process.files.clone();
     let host_files = service.hosts.get(host).map(|host| &host.process.files);
@@ -216,11 +217,11 @@ fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, E
 /// A package that the inventory adds to a service: its files that are binary, large or secret, or
 /// the libraries of a program that it runs.
 pub(crate) struct AddedPackage {
-    /// Its name in a host's store: that of the service, and a hash of its content.
+    /// The package's name in a host's store: the service's name, and a hash of the content.
     pub(crate) name: ServiceName,
-    /// What is in it, for people.
+    /// A human-readable description of the package's content.
     pub(crate) description: String,
-    /// Whether only the service's user may read it.
+    /// Whether only the service's user may read the package.
     pub(crate) is_private: bool,
     source: artifact::PackageSource,
 }
@@ -248,11 +249,11 @@ impl AddedPackage {
 
     /// Returns `None` if the service has no binary, large or secret files on this host.
     fn of_files(service: &Service, host: &HostName) -> Option<Self> {
-        let mut sums = String::new();
+        let mut checksums = String::new();
         let mut files = BTreeMap::new();
         for (name, file) in extra_files_on_host(service, host) {
             if let ExtraFile::Opaque { from, sha256 } = file {
-                sums += &format!("{sha256} {name}\n");
+                checksums += &format!("{sha256} {name}\n");
                 files.insert(name, from);
             }
         }
@@ -265,7 +266,7 @@ impl AddedPackage {
             let names = join_first(service.left_out_files.iter().cloned(), 10, ", ");
             description += &format!(" (left out: {names})");
         }
-        let name = format!("{}-files-{}", service.name, &sha256_hex(&sums)[..12]);
+        let name = format!("{}-files-{}", service.name, &sha256_hex(&checksums)[..12]);
         Some(Self {
             source: files_source(&name, &files),
             name: name.parse().ok()?,
@@ -309,12 +310,12 @@ impl AddedPackage {
         })
     }
 
-    /// Returns the folder in a host's package store into which it is unpacked.
+    /// Returns the directory in a host's package store into which the package is unpacked.
     fn unpacked_path(&self, paths: &HostPaths) -> String {
         format!("{}/{}", paths.package_store(), self.name)
     }
 
-    /// Returns its folder on a host, and what is still missing there.
+    /// Returns the package's directory on a host, and what must be installed if it is missing.
     pub(crate) fn package_for_host(
         &self,
         paths: &HostPaths,
@@ -335,8 +336,8 @@ impl AddedPackage {
     }
 }
 
-/// Returns the name of a package of wheels on a host: `-313` follows for Python 3.13. Of several,
-/// that for the newest Python sorts last.
+/// Returns the name of a package of wheels on a host, with a suffix such as `-313` for Python 3.13.
+/// The package for the newest Python sorts last.
 pub(crate) fn wheel_package_name(package: &str, platform: &HostPlatform) -> String {
     let (major, minor) = platform.python_version.split_once('.').unwrap_or_default();
     format!("{package}-{major}{minor:0>2}")
@@ -366,9 +367,10 @@ fn files_source(package: &str, files: &BTreeMap<String, FileSource>) -> artifact
 /// The requests for the added packages that hosts lack.
 #[derive(Default)]
 pub struct AddedPackageRequests {
-    /// Those for the files of services, which may have secrets, and so belong in no bundle.
+    /// The requests for the files of services. These may contain secrets, so they are never
+    /// bundled.
     pub files: BTreeMap<PackageKey, artifact::PackageRequest>,
-    /// Those for libraries, which are downloaded.
+    /// The requests for libraries, which are downloaded.
     pub libraries: BTreeMap<PackageKey, artifact::PackageRequest>,
 }
 

@@ -1,17 +1,17 @@
-//! Determines the package from which each host runs a service. The first of these that applies:
+//! Determines the package from which each host runs a service. The first rule that applies decides:
 //!
 //! 1. A host that runs the service from its distribution's packages goes on doing so.
-//! 2. A host without an intact package of its own takes the distribution's, if that is offered or
-//!    the only source.
-//! 3. An intact package of the wanted version in its store is kept, wherever it came from. A file
-//!    that the user gave, and wheels, must match by their hash.
-//! 4. The host gets the file that this machine has or will fetch.
+//! 2. A host without an intact package of its own installs the distribution's, if that is offered
+//!    or the only source.
+//! 3. An intact package of the wanted version in the host's store is kept, wherever it came from. A
+//!    user-supplied file, and wheels, must match by their hash.
+//! 4. The host gets the file that the operator's machine has or will fetch.
 //!
-//! The files that the inventory adds to a service may travel like a package (`extra_files.rs`).
+//! The files that the inventory adds to a service may be uploaded as a package (`extra_files.rs`).
 //! Hosts that get the same package pass it on to each other (`relay_chains.rs`).
 
-pub mod extra_files;
-pub mod relay_chains;
+pub(crate) mod extra_files;
+pub(crate) mod relay_chains;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,35 +26,36 @@ use sdtd_inventory::{Cluster, Service};
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::id::{CpuArchitecture, HostName, ServiceName, is_name_suffix};
 use sdtd_packages as artifact;
-use sdtd_packages::PackageRequest;
-use sdtd_packages::wheels::HostPlatform;
+use sdtd_packages::{HostPlatform, PackageRequest};
 
 use crate::hosts::paths::HostPaths;
 use crate::hosts::platform::host_platform;
 use crate::placement::Placement;
 
-/// An archive on this machine that can be sent to hosts.
+/// An archive on the operator's machine that can be uploaded to hosts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackageFile {
     /// The SHA-256 of the archive.
     pub sha256: String,
-    /// Its size in bytes.
+    /// The archive's size in bytes.
     pub size: u64,
-    /// The number of leading path components that are dropped when it is unpacked.
+    /// The number of leading path components that are dropped when the archive is unpacked.
     pub strip: usize,
-    /// Whether it is compressed with gzip.
+    /// Whether the archive is compressed with gzip.
     pub gzip: bool,
 }
 
 /// Identifies a service's package for the hosts of one platform.
 pub type PackageKey = (ServiceName, HostPlatform);
 
-/// Returns the key of a service's package for a host. Its Python only matters for wheels.
+/// Returns the key of a service's package for a host. The host's Python version is part of the key
+/// only for wheels.
 #[must_use]
 pub(crate) fn package_key(catalog: &Catalog, service: &Service, facts: &HostFacts) -> PackageKey {
-    let platform = match uses_wheels(catalog, service) {
-        true => host_platform(facts),
-        false => facts.arch.into(),
+    let platform = if uses_wheels(catalog, service) {
+        host_platform(facts)
+    } else {
+        facts.arch.into()
     };
     (service.name.clone(), platform)
 }
@@ -62,7 +63,7 @@ pub(crate) fn package_key(catalog: &Catalog, service: &Service, facts: &HostFact
 /// Where a package comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PackageOffer {
-    /// A file on this machine.
+    /// A file on the operator's machine.
     File(PackageFile),
     /// Packages of the hosts' own distribution.
     Distribution(AptPackages),
@@ -71,7 +72,7 @@ pub enum PackageOffer {
 /// The packages of a Linux distribution from which a service is installed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AptPackages {
-    /// Their names; the first one is the main package.
+    /// The package names; the first is the main package.
     pub names: Vec<String>,
     /// The folder into which the main package is installed.
     pub home: String,
@@ -93,7 +94,7 @@ impl AptPackages {
     }
 }
 
-/// Returns the two files of dpkg of which one exists as long as a package is installed.
+/// Returns the paths of two dpkg files, one of which exists as long as the package is installed.
 #[must_use]
 pub(crate) fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String; 2] {
     let base = format!("/var/lib/dpkg/info/{package}");
@@ -106,8 +107,8 @@ pub(crate) fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String
 /// Where each package comes from, by service and platform.
 pub type PackageOffers = BTreeMap<PackageKey, PackageOffer>;
 
-/// Stands for the hash of a package that was not downloaded. A plan with it can be shown, but not
-/// applied.
+/// The placeholder for the hash of a package that was not downloaded. A plan that contains it can
+/// be shown, but not applied.
 pub const UNFETCHED: &str = "unfetched";
 
 /// Whether a package in a host's store is of this version, by its name
@@ -122,9 +123,9 @@ pub(crate) fn is_package_of_version(tree: &str, service: &ServiceName, version: 
 /// A service's package on a host: its folder, and what has to be installed if the host lacks it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPackage {
-    /// Its folder on the host.
+    /// The package's directory on the host.
     pub home: String,
-    /// What has to be installed; `None` if the host has it.
+    /// What must be installed; `None` if the host has the package.
     pub missing: Option<MissingPackage>,
 }
 
@@ -133,15 +134,15 @@ pub struct HostPackage {
 pub enum MissingPackage {
     /// This file from the operator's machine.
     File(PackageFile),
-    /// These packages of its distribution.
+    /// These packages of the host's distribution.
     Distribution(Vec<String>),
     /// A file that is not downloaded yet.
     Unfetched,
 }
 
-/// Returns the services whose packages a host needs: those of its instances, what these need that
-/// has no roles, such as Java, or whose package they run from, and the packages that no service
-/// needs.
+/// Returns the services whose packages a host needs: the services of its instances; their
+/// dependencies that have no roles, such as Java, or whose package they run from; and the
+/// standalone packages that no service depends on.
 #[must_use]
 pub(crate) fn packages_needed_on(
     host: &HostName,
@@ -172,7 +173,10 @@ pub(crate) fn packages_needed_on(
         found.extend(packages.cloned());
 
         let folder = catalog.service_folder(&service.name);
-        for need in folder.into_iter().flat_map(|one| &one.descriptor.needs) {
+        for need in folder
+            .into_iter()
+            .flat_map(|folder| &folder.descriptor.needs)
+        {
             if need.shares_package() && service.needs.contains(need.service()) {
                 found.insert(need.service().clone());
             }
@@ -239,10 +243,13 @@ pub(crate) fn service_of_package<'a>(
     facts: &'a HostFacts,
     tree: &str,
 ) -> Option<&'a str> {
-    let recorded = facts.record.iter().flat_map(|one| one.versions.keys());
+    let recorded = facts
+        .record
+        .iter()
+        .flat_map(|record| record.versions.keys());
     let known = catalog.service_names().map(ServiceName::as_str);
     let names = known.chain(recorded.map(String::as_str));
-    // One name may begin with another.
+    // One service's name may be a prefix of another's, so the longest match wins.
     names
         .filter(|name| {
             tree.strip_prefix(name)
@@ -251,8 +258,8 @@ pub(crate) fn service_of_package<'a>(
         .max_by_key(|name| name.len())
 }
 
-/// Whether a name in a host's store ends as sdtd's do: in twelve digits of a hash, with a number
-/// behind them if another one was damaged.
+/// Whether a name in a host's store has sdtd's suffix: twelve hex digits of a hash, followed by a
+/// number if the package replaces a damaged one.
 fn is_package_name(tree: &str) -> bool {
     let is_hash = |part: &str| part.len() == 12 && part.bytes().all(|b| b.is_ascii_hexdigit());
     let mut parts = tree.rsplit('-');
@@ -284,14 +291,12 @@ pub fn packages_on_hosts(
     trees
 }
 
-/// The host for which a package is chosen: its name, its paths and its facts.
+/// The host for which a package is chosen: its paths and its facts.
 #[derive(Clone, Copy)]
 pub struct PackageHost<'a> {
-    /// Its name.
-    pub name: &'a HostName,
-    /// The paths that sdtd uses there.
+    /// The paths that sdtd uses on the host.
     pub paths: &'a HostPaths,
-    /// Its present state.
+    /// The host's facts.
     pub facts: &'a HostFacts,
 }
 
@@ -305,7 +310,7 @@ pub(crate) fn package_for_host(
     packages: &PackageOffers,
 ) -> Option<HostPackage> {
     let service = &wanted.name;
-    let PackageHost { paths, facts, .. } = host;
+    let PackageHost { paths, facts } = host;
     let package = catalog
         .service_folder(service)?
         .descriptor
@@ -324,7 +329,8 @@ pub(crate) fn package_for_host(
         return Some(apt.on_host(facts, 1));
     }
 
-    // The offer is for hosts that lack the package. It must not replace what the others run from.
+    // The offer is for hosts that lack the package. It must not replace the package that other
+    // hosts already run from.
     let linked_tree = link.and_then(|to| to.rsplit('/').next());
     let has_own_tree = linked_tree.is_some_and(|tree| {
         is_intact(facts, tree) && is_package_of_version(tree, service, &wanted.version)
@@ -355,16 +361,18 @@ pub(crate) fn package_for_host(
         hash.get(..12).unwrap_or(hash)
     );
 
-    // The linked one is tried first, so that nothing restarts for another copy of the same version.
+    // The linked package is tried first, so that nothing restarts for another copy of the same
+    // version.
     let in_store = facts.store.iter().map(String::as_str);
     for tree in linked_tree
         .into_iter()
         .chain([name.as_str()])
         .chain(in_store)
     {
-        let fits = match wanted.package.is_some() || wheels.is_some() {
-            true => tree.strip_prefix(&name).is_some_and(is_name_suffix),
-            false => is_package_of_version(tree, service, &wanted.version),
+        let fits = if wanted.package.is_some() || wheels.is_some() {
+            tree.strip_prefix(&name).is_some_and(is_name_suffix)
+        } else {
+            is_package_of_version(tree, service, &wanted.version)
         };
         if fits && is_intact(facts, tree) {
             return Some(HostPackage {
@@ -398,9 +406,9 @@ pub(crate) fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
         })
 }
 
-/// Returns twelve digits that identify a service's wheels by lock file and version of Python;
-/// `None` if it uses none. They stand for the archive's hash in the package's name, since pip's own
-/// files differ between machines.
+/// Returns twelve hex digits that identify a service's wheels by lock file and Python version;
+/// `None` if the service uses no wheels. They replace the archive's hash in the package's name,
+/// since pip's own files differ between machines.
 #[must_use]
 pub fn wheels_hash_of_service(
     catalog: &Catalog,
@@ -468,7 +476,7 @@ pub fn apt_packages(
     })
 }
 
-/// Returns the systemd units in a service's apt packages that must not start when these are
+/// Returns the systemd units in a service's apt packages that must not start when the packages are
 /// installed.
 #[must_use]
 pub(crate) fn units_to_keep_stopped(catalog: &Catalog, service: &Service) -> Vec<String> {
@@ -512,8 +520,8 @@ fn package_template_values(catalog: &Catalog, service: &Service, arch: CpuArchit
     }))
 }
 
-/// Returns the packages that this machine needs before a deploy: those that hosts lack, and those
-/// for which the user gave a file.
+/// Returns the packages that the operator's machine needs before a deploy: those that hosts lack,
+/// and those for which the user supplied a file.
 #[must_use]
 pub fn missing_packages(
     cluster: &Cluster,
@@ -528,7 +536,7 @@ pub fn missing_packages(
             continue;
         };
         let paths = &HostPaths::new(cluster, host);
-        let target = PackageHost { name, paths, facts };
+        let target = PackageHost { paths, facts };
         let no_offers = PackageOffers::new();
 
         for service in packages_needed_on(name, cluster, catalog, placement) {
@@ -537,7 +545,7 @@ pub fn missing_packages(
             };
             let is_missing = package_for_host(catalog, wanted, target, &no_offers)
                 .is_some_and(|package| package.missing.is_some());
-            // Only the hash of the user's file tells whether the host has that one.
+            // Only the hash of the user's file shows whether the host has that exact package.
             if is_missing || wanted.package.is_some() {
                 keys.insert(package_key(catalog, wanted, facts));
             }
@@ -561,7 +569,7 @@ pub fn package_request(
         python_version,
     } = platform.into();
     let place = format!("{}/service.yaml (package)", service.name);
-    let wrong = |cause: String| RenderError {
+    let render_error = |cause: String| RenderError {
         template: place.clone(),
         line: 1,
         cause,
@@ -570,9 +578,9 @@ pub fn package_request(
 
     let folder = catalog
         .service_folder(&service.name)
-        .ok_or_else(|| wrong("the service does not exist".into()))?;
+        .ok_or_else(|| render_error("the service does not exist".into()))?;
     let package = folder.descriptor.package.as_ref();
-    let package = package.ok_or_else(|| wrong("the service has no package".into()))?;
+    let package = package.ok_or_else(|| render_error("the service has no package".into()))?;
 
     let values = package_template_values(catalog, service, arch);
     let renderer = TemplateRenderer::new();
@@ -581,16 +589,16 @@ pub fn package_request(
     let checksums = match &package.checksums {
         Some(path) => folder
             .text_file(path)
-            .ok_or_else(|| wrong(format!("there is no file `{path}`")))?,
+            .ok_or_else(|| render_error(format!("there is no file `{path}`")))?,
         None => "",
     };
     let lock_text = |lock: &str| -> Result<String, RenderError> {
         let path = text(lock)?;
         let found = folder.text_file(&path).map(str::to_owned);
-        found.ok_or_else(|| wrong(format!("there is no file `{path}`")))
+        found.ok_or_else(|| render_error(format!("there is no file `{path}`")))
     };
 
-    // The checksums in the descriptor are those of the listed patches.
+    // The descriptor's checksums apply only to the patch versions that it lists.
     let is_listed = folder.descriptor.versions.contains_key(&service.version);
     let mut sources = Vec::new();
     for source in allowed_sources(package, service) {
@@ -685,8 +693,8 @@ pub fn package_request(
         });
     }
 
-    // Bundles list packages by version. Wheels of another lock file, or for another Python, must
-    // not be taken from one.
+    // Bundles list packages by version. The hash is added so that wheels for another lock file or
+    // another Python are never taken from a bundle.
     let version = match sources.iter().find_map(wheels_hash_of_source) {
         Some(hash) if service.package.is_none() => format!("{}-{hash}", service.version),
         _ => service.version.clone(),
@@ -731,7 +739,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tree_is_of_one_service_and_version() {
+    fn package_name_matches_exact_service_and_version() {
         let service: ServiceName = "log".parse().unwrap();
         let is_of = |tree, version| is_package_of_version(tree, &service, version);
         assert!(is_of("log-1.0-0123456789ab", "1.0"));

@@ -8,24 +8,24 @@ use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Step, Wave};
 
-/// The smallest package, in bytes, that is passed on. A smaller one is sent before hosts could
-/// agree on anything.
-const LEAST: u64 = 4 << 20;
-/// The least number of bytes that this machine must save by a relay chain, which takes about a
-/// second to begin.
-const WORTH: u64 = 32 << 20;
-/// The least number of hosts in a relay chain: two gain next to nothing.
-const FEWEST: usize = 3;
+/// The minimum size, in bytes, of a package that is relayed. Uploading a smaller package directly
+/// takes less time than setting up a relay.
+const MIN_PACKAGE_BYTES: u64 = 4 << 20;
+/// The minimum number of upload bytes that a relay chain must save, since it takes about a second
+/// to set up.
+const MIN_SAVED_BYTES: u64 = 32 << 20;
+/// The minimum number of hosts in a relay chain: two hosts gain next to nothing.
+const MIN_CHAIN_HOSTS: usize = 3;
 
-/// Hosts that need the same package: this machine sends it to the first, and each passes it on to
-/// the next.
+/// Hosts that need the same package: the operator's machine uploads it to the first host, and each
+/// host passes it on to the next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RelayChain {
     /// The SHA-256 of the package.
     pub sha256: String,
-    /// Its size in bytes.
+    /// The package's size in bytes.
     pub size: u64,
-    /// The hosts in order; those of a rack follow each other.
+    /// The hosts in relay order; the hosts of a rack are adjacent.
     pub hosts: Vec<HostName>,
 }
 
@@ -33,7 +33,9 @@ impl RelayChain {
     fn is_worthwhile(&self) -> bool {
         let other_hosts = self.hosts.len().saturating_sub(1) as u64;
         let saved = self.size.saturating_mul(other_hosts);
-        self.hosts.len() >= FEWEST && self.size >= LEAST && saved >= WORTH
+        self.hosts.len() >= MIN_CHAIN_HOSTS
+            && self.size >= MIN_PACKAGE_BYTES
+            && saved >= MIN_SAVED_BYTES
     }
 }
 
@@ -93,7 +95,7 @@ mod tests {
 
     const MB: u64 = 1 << 20;
 
-    /// Hosts and their racks; one without SSH.
+    /// Builds a cluster of hosts in three racks. The host `h9` is local.
     fn cluster() -> Cluster {
         let host = |(n, rack): (usize, Option<&str>)| {
             let name: HostName = format!("h{n}").parse().unwrap();
@@ -136,7 +138,7 @@ mod tests {
     }
 
     fn wave(packages: &[(&str, u64, &[usize])]) -> Wave {
-        let batch = |sum: &str, size: u64, n: &usize| Batch {
+        let batch = |sha256: &str, size: u64, n: &usize| Batch {
             host: format!("h{n}").parse().unwrap(),
             instance: None,
             because: Vec::new(),
@@ -144,7 +146,7 @@ mod tests {
                 private: false,
                 name: "kit".to_owned(),
                 version: "1".to_owned(),
-                sha256: sum.to_owned(),
+                sha256: sha256.to_owned(),
                 store: String::new(),
                 size,
                 strip: 0,
@@ -154,10 +156,10 @@ mod tests {
                 links: BTreeMap::new(),
             }],
         };
-        let of = |(sum, size, hosts): &(&str, u64, &[usize])| {
+        let of = |(sha256, size, hosts): &(&str, u64, &[usize])| {
             hosts
                 .iter()
-                .map(|n| batch(sum, *size, n))
+                .map(|n| batch(sha256, *size, n))
                 .collect::<Vec<_>>()
         };
         Wave {
@@ -166,7 +168,7 @@ mod tests {
         }
     }
 
-    fn rows_of(waves: &[Wave]) -> Vec<(String, Vec<String>)> {
+    fn chains_of(waves: &[Wave]) -> Vec<(String, Vec<String>)> {
         let names = |chain: RelayChain| chain.hosts.iter().map(HostName::to_string).collect();
         let rows = plan_relay_chains(waves, &cluster());
         rows.into_iter()
@@ -175,9 +177,9 @@ mod tests {
     }
 
     #[test]
-    fn hosts_of_a_rack_are_neighbours_and_each_architecture_has_its_own_row() {
+    fn each_package_gets_a_chain_ordered_by_rack() {
         let arm: &[usize] = &[5, 6, 7];
-        let rows = rows_of(&[wave(&[
+        let rows = chains_of(&[wave(&[
             ("x", 64 * MB, &[1, 2, 3, 4, 9]),
             ("y", 64 * MB, arm),
         ])]);
@@ -187,8 +189,8 @@ mod tests {
     }
 
     #[test]
-    fn where_little_is_saved_there_is_no_row() {
-        let none = |size, hosts: &[usize]| rows_of(&[wave(&[("x", size, hosts)])]).is_empty();
+    fn no_chain_when_savings_are_small() {
+        let none = |size, hosts: &[usize]| chains_of(&[wave(&[("x", size, hosts)])]).is_empty();
         assert!(none(500 * MB, &[1, 2]), "two hosts");
         assert!(none(500 * MB, &[1, 2, 9]), "and one that is this machine");
         assert!(none(500 * MB, &[9]), "this machine alone");
@@ -200,7 +202,7 @@ mod tests {
         assert!(!none(11 * MB, &[1, 2, 3, 4]));
         let apart = |n| wave(&[("x", 500 * MB, &[n])]);
         assert!(
-            rows_of(&(1..=8).map(apart).collect::<Vec<_>>()).is_empty(),
+            chains_of(&(1..=8).map(apart).collect::<Vec<_>>()).is_empty(),
             "one after another"
         );
     }

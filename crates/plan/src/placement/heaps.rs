@@ -1,10 +1,10 @@
-//! Heaps that the inventory does not set: how instances share the memory of their host.
+//! Sizes the heaps that the inventory does not set: how instances share the memory of their host.
 //!
 //! 1. An instance gets its role's share of the host's memory, whatever else runs there.
-//! 2. Where all instances of a host need more than services may use, the heaps that sdtd chose
-//!    shrink towards the least of their roles, each by the same part of what lies between. Heaps of
-//!    the inventory stay as they are.
-//! 3. What needs too much even so is refused by the memory check ([`crate::check`]).
+//! 2. If the instances of a host need more memory than services may use, the heaps that sdtd chose
+//!    shrink towards their roles' minimums, each by the same fraction of the difference. Heaps that
+//!    the inventory sets are unchanged.
+//! 3. If the instances still don't fit, the memory check refuses the plan ([`crate::check`]).
 //!
 //! So a heap changes, and an instance restarts, only where its host has no room for it. The cache
 //! of a service without Java is sized by the same rules, and counts as its heap here.
@@ -21,13 +21,13 @@ use super::Placement;
 /// The percentage of a host's memory that is left to its system.
 const SYSTEM_PERCENT: u64 = 15;
 
-/// The largest heap, in MiB, that is chosen for 32-bit programs: mapped indexes share their 3 GiB
-/// of addresses. A role whose minimum is larger gets its minimum.
-const LARGEST_ON_32_BITS: u64 = 1024;
+/// The largest heap, in MiB, that is chosen for 32-bit programs: memory-mapped indexes share their
+/// 3 GiB address space. A role whose minimum is larger gets its minimum.
+const MAX_HEAP_32_BIT_MB: u64 = 1024;
 
-/// Reduced heaps are multiples of this, in MiB, so that a kernel that leaves a little less memory
-/// changes none.
-const STEP: u64 = 16;
+/// Reduced heaps are rounded down to a multiple of this many MiB, so that they don't change when a
+/// kernel reports slightly less memory.
+const HEAP_GRANULARITY_MB: u64 = 16;
 
 /// Returns how much of a host's memory services may use, in MiB.
 #[must_use]
@@ -35,12 +35,12 @@ pub(crate) fn usable_memory_mb(memory_mb: u64) -> u64 {
     memory_mb - memory_mb * SYSTEM_PERCENT / 100
 }
 
-/// The heap size of an instance, and the one that it would have with enough memory, in MiB.
+/// An instance's heap size, and the size that it would have with enough memory, in MiB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeapSize {
     /// The heap that the instance gets.
     pub mb: u64,
-    /// The heap that it would get on such a host with enough room.
+    /// The heap that the instance would get if its host had enough room.
     pub usual_mb: u64,
 }
 
@@ -59,12 +59,12 @@ pub struct HeapInput<'a> {
     pub facts: &'a BTreeMap<HostName, HostFacts>,
 }
 
-/// What an instance needs, in MiB.
+/// The memory that an instance needs, in MiB.
 #[derive(Debug, Clone, Copy)]
 struct HeapDemand {
     usual: u64,
-    /// The least heap it works with: the usual one where the inventory sets it.
-    least: u64,
+    /// The minimum heap. It equals `usual` if the inventory sets the heap.
+    minimum: u64,
     overhead: u64,
 }
 
@@ -100,8 +100,8 @@ impl HeapSizes {
 }
 
 impl HeapInput<'_> {
-    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else
-    /// 1024.
+    /// Returns the memory of a host in MiB: the inventory's value, else the value in the host's
+    /// facts, else 1024.
     #[must_use]
     pub fn host_memory_mb(&self, host: &HostName) -> u64 {
         let given = self.cluster.hosts.get(host).and_then(|h| h.memory_mb);
@@ -130,13 +130,13 @@ impl HeapInput<'_> {
             .collect();
         let overhead: u64 = needs.iter().map(|(_, need)| need.overhead).sum();
         let usual: u64 = needs.iter().map(|(_, need)| need.usual).sum();
-        let least: u64 = needs.iter().map(|(_, need)| need.least).sum();
+        let minimum: u64 = needs.iter().map(|(_, need)| need.minimum).sum();
         let room = usable_memory_mb(self.host_memory_mb(host)).saturating_sub(overhead);
 
         let mut heaps = BTreeMap::new();
         for (id, need) in needs.iter().filter(|(_, need)| need.usual > 0) {
             let heap = HeapSize {
-                mb: shrunk_heap(need, usual, least, room),
+                mb: shrunk_heap(need, usual, minimum, room),
                 usual_mb: need.usual,
             };
             heaps.insert((*id).clone(), heap);
@@ -152,7 +152,7 @@ impl HeapInput<'_> {
         let Some(rule) = memory.size_rule() else {
             return Some(HeapDemand {
                 usual: 0,
-                least: 0,
+                minimum: 0,
                 overhead,
             });
         };
@@ -161,62 +161,64 @@ impl HeapInput<'_> {
         if let Some(given) = host_heap.or(service.heap_mb).filter(|_| !rule.fixed_rule) {
             return Some(HeapDemand {
                 usual: given,
-                least: given,
+                minimum: given,
                 overhead,
             });
         }
 
         let facts = self.facts.get(&id.host);
-        let most = match facts.is_some_and(|facts| facts.arch == CpuArchitecture::Armhf) {
-            true => LARGEST_ON_32_BITS.clamp(rule.min, rule.max),
-            false => rule.max,
+        let max = if facts.is_some_and(|facts| facts.arch == CpuArchitecture::Armhf) {
+            MAX_HEAP_32_BIT_MB.clamp(rule.min, rule.max)
+        } else {
+            rule.max
         };
-        let usual = (self.host_memory_mb(&id.host) * rule.percent / 100).clamp(rule.min, most);
+        let usual = (self.host_memory_mb(&id.host) * rule.percent / 100).clamp(rule.min, max);
         Some(HeapDemand {
             usual,
-            least: rule.min,
+            minimum: rule.min,
             overhead,
         })
     }
 }
 
-/// Returns an instance's heap in MiB, by rule 2. The sums are those of all heaps on its host.
+/// Returns an instance's heap in MiB, by rule 2 at the top of this file. The sums cover all heaps
+/// on the instance's host.
 fn shrunk_heap(need: &HeapDemand, usual_sum: u64, minimum_sum: u64, room_mb: u64) -> u64 {
-    if usual_sum <= room_mb || need.usual == need.least {
+    if usual_sum <= room_mb || need.usual == need.minimum {
         return need.usual;
     }
-    let part = (need.usual - need.least) * room_mb.saturating_sub(minimum_sum)
+    let part = (need.usual - need.minimum) * room_mb.saturating_sub(minimum_sum)
         / (usual_sum - minimum_sum).max(1);
-    let heap = need.least + part;
-    (heap - heap % STEP).max(need.least)
+    let heap = need.minimum + part;
+    (heap - heap % HEAP_GRANULARITY_MB).max(need.minimum)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::setup_tests::load_with_service;
+    use crate::tests::setup::load_with_service;
 
     fn heaps(needs: &[(u64, u64)], room: u64) -> Vec<u64> {
-        let needs = needs.iter().map(|(usual, least)| HeapDemand {
+        let needs = needs.iter().map(|(usual, minimum)| HeapDemand {
             usual: *usual,
-            least: *least,
+            minimum: *minimum,
             overhead: 0,
         });
         let needs: Vec<HeapDemand> = needs.collect();
-        let (usual, least) = (
+        let (usual, minimum) = (
             needs.iter().map(|need| need.usual).sum(),
-            needs.iter().map(|need| need.least).sum(),
+            needs.iter().map(|need| need.minimum).sum(),
         );
-        let heap = |need: &HeapDemand| shrunk_heap(need, usual, least, room);
+        let heap = |need: &HeapDemand| shrunk_heap(need, usual, minimum, room);
         needs.iter().map(heap).collect()
     }
 
     #[test]
-    fn heaps_shrink_only_where_there_is_no_room_and_never_below_the_least() {
+    fn heaps_shrink_to_fit_but_not_below_minimum() {
         let wanted = [(1024, 256), (512, 128), (64, 64)];
         assert_eq!(heaps(&wanted, 1600), [1024, 512, 64]);
         assert_eq!(heaps(&wanted, 5000), [1024, 512, 64]);
-        // Half of what lies between.
+        // Each heap is halfway between its minimum and its usual size.
         assert_eq!(heaps(&wanted, 448 + 576), [640, 320, 64]);
         assert_eq!(heaps(&wanted, 448), [256, 128, 64]);
         assert_eq!(heaps(&wanted, 100), [256, 128, 64]);

@@ -1,13 +1,13 @@
 //! Decides which instance runs on which host, and which number it gets.
 //!
 //! 1. A recorded instance keeps its host and its number.
-//! 2. A new one goes to a host that the inventory names, or else to the host with the fewest
-//!    instances. Among equal hosts, the inventory's order decides.
+//! 2. A new instance goes to a host that the inventory names, or else to the host with the fewest
+//!    instances. Ties are broken by the inventory's order.
 //! 3. A number is never used twice: a new instance gets one more than the highest so far.
 //! 4. If a role has too many members, those with the highest numbers leave.
 //!
-//! From the placement follow the stages that lead there (`scaling_stages.rs`), and how the
-//! instances of a host share its memory (`heaps.rs`).
+//! The placement determines the stages that lead to it (`scaling_stages.rs`), and how the instances
+//! of a host share its memory (`heaps.rs`).
 
 pub(crate) mod heaps;
 pub(crate) mod scaling_stages;
@@ -32,7 +32,7 @@ use crate::hosts::renamed;
 pub struct Placement {
     /// All instances with their numbers, service by service, then by number, then by host.
     pub instances: Vec<(InstanceId, Option<u32>)>,
-    /// Those among them that join members which exist already.
+    /// The instances in `instances` that join existing members.
     pub joining: BTreeSet<InstanceId>,
     /// Instances that exist and are to be removed, in the order in which they leave.
     pub leaving: Vec<(InstanceId, Option<u32>)>,
@@ -40,7 +40,7 @@ pub struct Placement {
     pub resized: BTreeSet<RoleRef>,
     /// The highest number ever assigned, by `<service>.<role>`.
     pub numbers: BTreeMap<String, u32>,
-    /// The same before this placement.
+    /// The highest number assigned before this placement, by `<service>.<role>`.
     pub numbers_before: BTreeMap<String, u32>,
     /// Hosts that the inventory no longer lists, with their recorded instances.
     pub removed: BTreeMap<HostName, Vec<InstanceId>>,
@@ -80,7 +80,8 @@ impl Placement {
         }
     }
 
-    /// Describes the hosts that the inventory no longer lists, with their instances, one a line.
+    /// Describes the hosts that the inventory no longer lists, with their instances, one host per
+    /// line.
     #[must_use]
     pub fn describe_removed_hosts(&self) -> Vec<String> {
         describe_hosts_with_instances(&self.removed)
@@ -98,7 +99,7 @@ fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) 
     removed.iter().map(describe_host).collect()
 }
 
-/// Places all instances. What forbids the result is in [`Placement::refused`].
+/// Places all instances. Problems that forbid the result are in [`Placement::refused`].
 #[must_use]
 pub(crate) fn place_instances(
     cluster: &Cluster,
@@ -152,16 +153,17 @@ pub(crate) fn place_instances(
     placer.done
 }
 
-/// A place for an instance of a role: its host, and its number among the role's instances there.
+/// A slot for an instance of a role: a host, and the copy number among the role's instances there.
 type InstanceSlot = (HostName, u16);
 
-/// Returns `most` places on each host: the first of every host, then the second ones, and so on.
-fn slots_on_hosts(hosts: &[HostName], most: u16) -> Vec<InstanceSlot> {
+/// Returns `max_per_host` slots on each host: the first slot of every host, then the second, and so
+/// on.
+fn slots_on_hosts(hosts: &[HostName], max_per_host: u16) -> Vec<InstanceSlot> {
     let of = |copy| hosts.iter().map(move |host| (host.clone(), copy));
-    (1..=most).flat_map(of).collect()
+    (1..=max_per_host).flat_map(of).collect()
 }
 
-/// Lists places of instances for people, such as `pi1, pi2 (2)`.
+/// Formats slots for display, such as `pi1, pi2 (2)`.
 fn describe_slots(slots: &[InstanceSlot]) -> String {
     let name = |(host, copy): &InstanceSlot| match copy {
         0 | 1 => host.to_string(),
@@ -183,16 +185,16 @@ struct InstancePlacer<'a> {
 impl InstancePlacer<'_> {
     fn place_role(&mut self, role_ref: &RoleRef, role: &RoleSpec, amount: &RolePlacement) {
         let existing = self.recorded_slots(role_ref);
-        let most = role.max_per_host(self.cluster.services[&role_ref.service].per_host);
+        let max_per_host = role.max_per_host(self.cluster.services[&role_ref.service].per_host);
         let wanted = match amount {
-            RolePlacement::Hosts(hosts) => slots_on_hosts(hosts, most),
+            RolePlacement::Hosts(hosts) => slots_on_hosts(hosts, max_per_host),
             RolePlacement::Count(n) => {
                 let avoided = self.hosts_to_avoid(&role_ref.service, &role_ref.role);
-                self.choose_slots(&existing, usize::from(*n), most, &avoided)
+                self.choose_slots(&existing, usize::from(*n), max_per_host, &avoided)
             }
         };
 
-        // A role that can't change keeps its recorded members.
+        // A role whose members can't change keeps its recorded members.
         let is_resized = self.check_resize(role_ref, role, &existing, &wanted);
         let slots = if is_resized || existing.is_empty() {
             &wanted
@@ -205,7 +207,7 @@ impl InstancePlacer<'_> {
             .collect();
         self.assign_numbers(role_ref, role, &mut placed);
 
-        // A recorded instance that was never ready still has to join the members that were.
+        // A recorded instance that never became ready still has to join the members that did.
         let has_peers_with_data = slots.iter().chain(&existing).any(|slot| {
             let (id, _) = self.instance_in_slot(role_ref, slot);
             self.initialized_data.has_instance(&id)
@@ -230,7 +232,7 @@ impl InstancePlacer<'_> {
         self.done.instances.extend(placed);
     }
 
-    /// Returns the places of a role's recorded instances, the lowest number first.
+    /// Returns the slots of a role's recorded instances, the lowest number first.
     fn recorded_slots(&self, role: &RoleRef) -> Vec<InstanceSlot> {
         let mut numbered: Vec<(Option<u32>, InstanceSlot)> = self
             .recorded
@@ -242,7 +244,7 @@ impl InstancePlacer<'_> {
         numbered.into_iter().map(|(_, slot)| slot).collect()
     }
 
-    /// Returns the instance in a place, with its number if one is recorded.
+    /// Returns the instance in a slot, with its number if one is recorded.
     fn instance_in_slot(
         &self,
         role: &RoleRef,
@@ -258,7 +260,7 @@ impl InstancePlacer<'_> {
         (id, number)
     }
 
-    /// Numbers the new instances of a role that has numbers, and sorts all by these.
+    /// Numbers the new instances of a role that has numbers, and sorts all its instances by number.
     fn assign_numbers(
         &mut self,
         role_ref: &RoleRef,
@@ -291,7 +293,7 @@ impl InstancePlacer<'_> {
         self.done.refused.push(Problem::new(code, cause));
     }
 
-    /// Returns the hosts that have, or are named for, a role with which this one must not share a
+    /// Returns the hosts that have, or are named for, a role with which `role` must not share a
     /// host.
     fn hosts_to_avoid(&self, service: &ServiceName, role: &RoleName) -> BTreeSet<&HostName> {
         let mut hosts = BTreeSet::new();
@@ -336,7 +338,7 @@ impl InstancePlacer<'_> {
 
                 let both_exist =
                     self.recorded.contains_key(id) && self.recorded.contains_key(other);
-                // This change separates them.
+                // The two instances share the host already, and this change separates them.
                 if both_exist && (leaves || other_leaves) {
                     continue;
                 }
@@ -352,8 +354,8 @@ impl InstancePlacer<'_> {
         }
     }
 
-    /// Returns the hosts of the role beside which this one must run; `None` if it is placed by
-    /// itself.
+    /// Returns the hosts of the role with which `role` must be colocated; `None` if it is placed
+    /// independently.
     fn placement_beside(&self, service: &ServiceName, role: &RoleSpec) -> Option<RolePlacement> {
         let (service, other) = match &role.count {
             CountRule::SameHostsAs(other) => (service, other),
@@ -386,26 +388,26 @@ impl InstancePlacer<'_> {
         }
     }
 
-    /// Chooses places for `n` instances of a role, with at most `most` on a host.
+    /// Chooses slots for `n` instances of a role, with at most `max_per_host` on a host.
     ///
     /// A host gets a second instance only when all have a first, and `avoided` hosts come last.
     fn choose_slots(
         &self,
         existing: &[InstanceSlot],
         n: usize,
-        most: u16,
+        max_per_host: u16,
         avoided: &BTreeSet<&HostName>,
     ) -> Vec<InstanceSlot> {
         let mut chosen: Vec<InstanceSlot> = existing
             .iter()
-            .filter(|(host, copy)| *copy <= most && self.cluster.is_listed(host))
+            .filter(|(host, copy)| *copy <= max_per_host && self.cluster.is_listed(host))
             .take(n)
             .cloned()
             .collect();
 
         let hosts = self.cluster.listed_hosts().map(|(name, _)| name.clone());
         let hosts: Vec<HostName> = hosts.collect();
-        let mut free: Vec<InstanceSlot> = slots_on_hosts(&hosts, most);
+        let mut free: Vec<InstanceSlot> = slots_on_hosts(&hosts, max_per_host);
         free.retain(|slot| !existing.contains(slot));
 
         // The sort is stable, so equal hosts stay in the inventory's order.
@@ -430,7 +432,8 @@ impl InstancePlacer<'_> {
         existing: &[InstanceSlot],
         wanted: &[InstanceSlot],
     ) -> bool {
-        let is_same = BTreeSet::from_iter(existing) == BTreeSet::from_iter(wanted);
+        let is_same =
+            existing.iter().collect::<BTreeSet<_>>() == wanted.iter().collect::<BTreeSet<_>>();
         // `refuse_removed_hosts` reports the members on hosts that are not known at all.
         let has_unknown_host = existing
             .iter()
@@ -460,7 +463,7 @@ impl InstancePlacer<'_> {
         false
     }
 
-    /// Refuses to remove members if the others are too few to hold all replicas.
+    /// Refuses to remove members if the remaining members are too few to hold all replicas.
     fn too_few_members_refusal(
         &self,
         role_ref: &RoleRef,

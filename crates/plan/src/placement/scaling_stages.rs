@@ -1,13 +1,13 @@
-//! Cuts a change of members into stages, each of which is complete before the next.
+//! Splits a membership change into stages, each of which completes before the next starts.
 //!
 //! 1. Members that are listed in each other's files join and leave one at a time, in a stage each.
 //! 2. Members of a voter list join in a stage each. They leave in the last stage.
-//! 3. Members whose leaving other roles must know of get a stage for that, after those that use
-//!    them.
+//! 3. Members whose departure must be announced to other roles get a stage for that, after the
+//!    stages of the services that use them.
 //! 4. A single member that others join may first have to restart with the service that coordinates
 //!    them. That service and the member get a stage each.
-//! 5. There is always a last stage, for everything that may change at once. Usually it is the only
-//!    one.
+//! 5. There is always a last stage, for everything that may change concurrently. Usually it is the
+//!    only stage.
 
 use std::collections::BTreeSet;
 
@@ -26,8 +26,8 @@ pub struct ScalingStage {
     /// The only role that the stage changes; `None` in the last stage, which changes everything
     /// else.
     pub only: Option<RoleRef>,
-    /// Roles that learn in this stage which members leave; in the last stage, those that drop them
-    /// from their files.
+    /// The roles to which this stage announces the leaving members; in the last stage, the roles
+    /// that drop those members from their files.
     pub announced_to: BTreeSet<RoleRef>,
 }
 
@@ -63,8 +63,8 @@ impl ScalingStage {
         }
     }
 
-    /// Whether other roles are told in this stage that the instance leaves, or that it joins in
-    /// place of a leaving one.
+    /// Whether this stage announces to other roles that the instance leaves, or that it joins in
+    /// place of a leaving member.
     fn announces_change_of(&self, id: &InstanceId) -> bool {
         let leaves = self.placement.leaving.iter().any(|(other, _)| other == id);
         !self.announced_to.is_empty() && (leaves || self.placement.joining.contains(id))
@@ -109,22 +109,22 @@ pub(crate) fn scaling_stages(
             .iter()
             .filter(|(id, _)| role.includes(id));
 
-        for one in joins {
+        for member in joins {
             let mut next = now.clone();
             let place = end_of_role(&next, &role);
-            next.instances.insert(place, one.clone());
-            next.joining = BTreeSet::from([one.0.clone()]);
+            next.instances.insert(place, member.clone());
+            next.joining = BTreeSet::from([member.0.clone()]);
             let highest = next.numbers.entry(role.to_string()).or_default();
-            *highest = (*highest).max(one.1.unwrap_or_default());
+            *highest = (*highest).max(member.1.unwrap_or_default());
             now = push_stage(&mut stages, &now, next, &role);
         }
 
-        // Voters leave one at a time too, but in the last stage, once all others have their new
-        // files.
-        for one in leaves.filter(|_| changes_one_by_one(catalog, &role)) {
+        // Voters leave one at a time too, but in the last stage, once all other instances have
+        // their new files.
+        for member in leaves.filter(|_| changes_one_by_one(catalog, &role)) {
             let mut next = now.clone();
-            next.instances.retain(|other| other != one);
-            next.leaving = vec![one.clone()];
+            next.instances.retain(|other| other != member);
+            next.leaving = vec![member.clone()];
             now = push_stage(&mut stages, &now, next, &role);
         }
     }
@@ -177,10 +177,10 @@ fn coordination_stages(
     stages.collect()
 }
 
-/// Returns the stages that remove a role's leaving members, if other roles must be told first.
+/// Returns the stages that remove a role's leaving members, if other roles must be notified first.
 ///
-/// A stage for each service that needs this one comes before: its open data would keep the members
-/// from handing theirs over.
+/// Each dependent service gets a stage before that: the data that it has open would keep the
+/// leaving members from handing over their data.
 fn announced_leave_stages(
     wanted_placement: &Placement,
     current_placement: &Placement,
@@ -240,11 +240,12 @@ fn leave_and_join_stage(
     let mut next = current_placement.clone();
     next.leaving = wanted_placement.leaving.clone();
     next.leaving
-        .retain(|one| role.includes(&one.0) && current_placement.instances.contains(one));
+        .retain(|member| role.includes(&member.0) && current_placement.instances.contains(member));
     if next.leaving.is_empty() {
         return None;
     }
-    next.instances.retain(|one| !next.leaving.contains(one));
+    next.instances
+        .retain(|member| !next.leaving.contains(member));
 
     next.joining = wanted_placement.joining.clone();
     next.joining.retain(|id| role.includes(id));
@@ -295,13 +296,13 @@ fn placement_before(wanted_placement: &Placement) -> Placement {
     let mut now = wanted_placement.clone();
     now.instances
         .retain(|(id, _)| !wanted_placement.joining.contains(id));
-    for one in wanted_placement.leaving.iter().rev() {
-        let place = end_of_role(&now, &RoleRef::of_instance(&one.0));
-        now.instances.insert(place, one.clone());
+    for member in wanted_placement.leaving.iter().rev() {
+        let place = end_of_role(&now, &RoleRef::of_instance(&member.0));
+        now.instances.insert(place, member.clone());
     }
 
-    // An instance's number is only recorded in its own stage, so a run that resumes before it
-    // assigns the same one.
+    // An instance's number is recorded only in its own stage, so a run that resumes before that
+    // stage assigns the same number.
     now.numbers.clone_from(&wanted_placement.numbers_before);
     now.joining.clear();
     now.leaving.clear();
@@ -324,7 +325,7 @@ fn changes_one_by_one(catalog: &Catalog, role: &RoleRef) -> bool {
     role_spec.is_some_and(|spec| spec.scalable_static_quorum().is_some())
 }
 
-/// Whether the members of a role have their votes in a list that the service itself keeps.
+/// Whether a role is a dynamic quorum, whose voter list the service itself keeps.
 fn has_voter_list(catalog: &Catalog, role: &RoleRef) -> bool {
     let role_spec = catalog.role_spec(&role.service, &role.role);
     role_spec.is_some_and(|spec| spec.scalable_dynamic_quorum().is_some())
@@ -338,8 +339,8 @@ mod tests {
         (0..9).filter(|n| bits & (1 << n) != 0).collect()
     }
 
-    /// Whether some members that are a majority of `old`, and others that are one of `new`, have nobody in common.
-    fn can_part(old: u32, new: u32) -> bool {
+    /// Whether a majority of `old` and a majority of `new` can be disjoint.
+    fn has_disjoint_majorities(old: u32, new: u32) -> bool {
         let majority = |of: u32| of.count_ones() / 2 + 1;
         let mut part = old;
         while part > 0 {
@@ -352,19 +353,24 @@ mod tests {
     }
 
     #[test]
-    fn lists_may_follow_each_other_where_no_two_majorities_can_part() {
-        // By symmetry: the old one is the first few of nine, the new one anything.
+    fn member_change_is_safe_iff_all_majorities_overlap() {
+        // By symmetry, it is enough to test the first few of nine members as the old set, against
+        // every new set.
         for size in 1..=9 {
             let old = (1_u32 << size) - 1;
             for new in 1..(1_u32 << 9) {
                 let safe = is_safe_member_change(&set(old), &set(new));
-                assert_eq!(safe, !can_part(old, new), "{old:b} to {new:b}");
+                assert_eq!(
+                    safe,
+                    !has_disjoint_majorities(old, new),
+                    "{old:b} to {new:b}"
+                );
             }
         }
     }
 
     #[test]
-    fn one_more_or_one_less_is_always_safe_and_two_are_not() {
+    fn changing_one_member_is_safe_but_two_is_not() {
         for size in 1..9_u32 {
             let (few, more) = (set((1 << size) - 1), set((1 << (size + 1)) - 1));
             assert!(is_safe_member_change(&few, &more) && is_safe_member_change(&more, &few));

@@ -3,9 +3,10 @@
 //!
 //! 1. A damaged record is rebuilt in the facts from another host's, so that every command works
 //!    as usual. `ownership.rs` does the same for a ledger.
-//! 2. If no record is left, the inventory stands in for it. A deploy is then refused unless the
+//! 2. If no record is left, one is derived from the inventory. A deploy is then refused unless the
 //!    hosts' files show that this inventory was deployed last.
-//! 3. Other files need no rebuilding: a deploy writes whatever differs. They are only named here.
+//! 3. Other files need no rebuilding: a deploy writes whatever differs. They are only reported
+//!    here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,13 +36,13 @@ use crate::render::context::RenderContext;
 use super::footprints::FootprintSource;
 use super::previous_state::PreviousHostState;
 
-/// How many files a message names before it only counts them.
+/// The maximum number of files that a message lists by name; the rest are only counted.
 const MAX_NAMED: usize = 4;
 
 /// The paths of damaged files, by host.
 pub type DamagedFiles = BTreeMap<HostName, BTreeSet<String>>;
 
-/// Gives a record to the facts of each host whose own is damaged.
+/// Rebuilds, in the facts, the record of each host whose record is damaged.
 pub fn rebuild_damaged_records(cluster: &Cluster, catalog: &Catalog, facts: &mut Facts) {
     let needs_record = |host: &HostFacts| host.record.is_none() && has_damaged_record(host);
     if !facts.values().any(needs_record) {
@@ -73,7 +74,8 @@ pub fn rebuild_damaged_records(cluster: &Cluster, catalog: &Catalog, facts: &mut
     }
 }
 
-/// A host that was off during a change has an outdated record.
+/// Returns the record with which most hosts agree. A host that was down during a change has an
+/// outdated record.
 fn most_common_record<'a>(records: &[&'a HostRecord]) -> Option<&'a HostRecord> {
     records.iter().copied().max_by_key(|record| {
         let agrees = |other: &&&HostRecord| {
@@ -158,8 +160,8 @@ fn record_for_host(
     HostRecord { services, ..record }
 }
 
-/// Refuses a deploy without any intact record if it would change an installed instance: nothing
-/// says any more which changes are safe.
+/// Refuses a deploy without any intact record if it would change an installed instance: without a
+/// record, sdtd can't determine which changes are safe.
 pub(crate) fn lost_record_refusal(
     context: &RenderContext<'_>,
     desired: &[DesiredInstance],
@@ -174,8 +176,11 @@ pub(crate) fn lost_record_refusal(
 
         let installed = facts.files.keys().filter(|path| path.ends_with("/wanted"));
         for fingerprint_file in installed {
-            let mut here = desired.iter().filter(|one| &one.member.id.host == name);
-            let Some(instance) = here.find(|one| &one.fingerprint_file.0 == fingerprint_file)
+            let mut here = desired
+                .iter()
+                .filter(|instance| &instance.member.id.host == name);
+            let Some(instance) =
+                here.find(|instance| &instance.fingerprint_file.0 == fingerprint_file)
             else {
                 let folder = fingerprint_file.trim_end_matches("/wanted");
                 let unit = folder.rsplit('/').next().unwrap_or_default();
@@ -206,7 +211,8 @@ pub(crate) fn lost_record_refusal(
     })
 }
 
-/// Returns the damaged files of all reachable hosts. Files that the login can't read don't count.
+/// Returns the damaged files of all reachable hosts. Files that the login user can't read are
+/// skipped.
 pub(crate) fn find_damaged_files(
     context: &RenderContext<'_>,
     desired: &[DesiredInstance],
@@ -220,12 +226,16 @@ pub(crate) fn find_damaged_files(
             facts,
             found: facts.damaged_files.clone(),
         };
-        let here = || desired.iter().filter(|one| &one.member.id.host == name);
+        let here = || {
+            desired
+                .iter()
+                .filter(|instance| &instance.member.id.host == name)
+        };
         for instance in here() {
             finder.check_instance(instance, keeps_members);
         }
 
-        let has_data = here().any(|one| has_running_guarded_instance(one, facts));
+        let has_data = here().any(|instance| has_running_guarded_instance(instance, facts));
         finder.check_state_files(&paths, has_data);
         let firewall = FirewallPaths::new(context.cluster, &context.cluster.hosts[name]);
         for path in [firewall.unit_file, firewall.script, firewall.rules] {
@@ -247,7 +257,8 @@ pub(crate) fn find_damaged_files(
 
 fn has_running_guarded_instance(desired: &DesiredInstance, facts: &HostFacts) -> bool {
     let mut markers = desired.guards.iter().map(|guard| &guard.marker);
-    facts.is_unit_running(&desired.member.unit) && markers.any(|one| facts.markers.contains(one))
+    facts.is_unit_running(&desired.member.unit)
+        && markers.any(|marker| facts.markers.contains(marker))
 }
 
 struct DamageFinder<'a> {
@@ -293,7 +304,7 @@ impl DamageFinder<'_> {
     }
 }
 
-/// Returns a note for each host with damaged files, which says how they are put right.
+/// Returns a note for each host with damaged files, which says how to repair them.
 pub(crate) fn describe_damaged_files(damaged: &DamagedFiles, facts: &Facts) -> Vec<Problem> {
     let mut notes = Vec::new();
     for (host, paths) in damaged {

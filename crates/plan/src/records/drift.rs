@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::HostFacts;
 
-/// Names the files, folders, links, users, packages and units that differ between two readings of a
-/// host's facts. What changes by itself, such as free memory, is left out.
+/// Names the files, directories, links, users, packages and units that differ between two snapshots
+/// of a host's facts. Volatile facts, such as free memory, are ignored.
 #[must_use]
 pub fn describe_drift(before: &HostFacts, now: &HostFacts) -> Vec<String> {
     if (&before.machine_id, before.arch) != (&now.machine_id, now.arch) {
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_dies_at_start_does_not_count_as_changed() {
+    fn crash_looping_unit_is_not_drift() {
         let (before, mut now) = (host("activating", 3), host("active", 4));
         now.time += 60;
         now.memory_mb -= 1;
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn new_changed_and_removed_things_are_named() {
+    fn added_changed_and_removed_resources_are_reported() {
         let (mut before, mut now) = (host("active", 0), host("active", 0));
         for (path, before_target, now_target) in [
             ("/opt/a", Some("1"), Some("1")),

@@ -1,7 +1,8 @@
 //! Describes what a service occupies on a host, for the host's record.
 //!
-//! Records of earlier versions have no footprints. They are derived here from the catalog and from
-//! what such a record has. A place that can't be proved to be the service's is left out, and stays.
+//! Records of earlier versions have no footprints, so these are derived from the catalog and the
+//! rest of the record. A path that can't be proved to belong to the service is omitted, and so is
+//! never removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,9 +21,9 @@ use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::paths::{HostPaths, is_within};
 
-/// The seconds for which an instance with an unknown limit is waited for. Its unit has the real
-/// one.
-const LONGEST_STOP: u64 = 3600;
+/// The seconds to wait for the stop of an instance whose stop timeout is unknown. The instance's
+/// unit enforces the real timeout.
+const FALLBACK_STOP_TIMEOUT: u64 = 3600;
 
 /// The host for which footprints are made, with its cluster and the catalog.
 #[derive(Clone, Copy)]
@@ -46,7 +47,7 @@ impl FootprintSource<'_> {
             let service = &self.cluster.services[name];
             let own = instances
                 .iter()
-                .filter(|one| &one.member.id.service == name);
+                .filter(|instance| &instance.member.id.service == name);
             let mut footprint = self.describe_service(name, folder, &service.settings)?;
             footprint.needs.clone_from(&service.needs);
             if own.clone().next().is_none() {
@@ -118,8 +119,8 @@ impl FootprintSource<'_> {
         footprint
     }
 
-    /// Describes a recorded service by its descriptor and its fixed settings; `None` if it has
-    /// none.
+    /// Describes a recorded service by its descriptor and its fixed settings; `None` if the catalog
+    /// has no descriptor for it.
     fn describe_from_catalog(
         self,
         name: &ServiceName,
@@ -129,7 +130,7 @@ impl FootprintSource<'_> {
         let mut catalog = self.catalog;
         if is_recorded_app(record, name) {
             let app = AppDefinition {
-                stop_within: LONGEST_STOP,
+                stop_within: FALLBACK_STOP_TIMEOUT,
                 is_removed: true,
                 ..AppDefinition::default()
             };
@@ -157,7 +158,7 @@ impl FootprintSource<'_> {
             .ok()
     }
 
-    /// Describes a service whose folder is gone by the names that services have by default.
+    /// Describes a service that is no longer in the catalog, assuming the default names and paths.
     fn describe_unknown_service(
         self,
         name: &ServiceName,
@@ -167,7 +168,7 @@ impl FootprintSource<'_> {
         let roles: BTreeSet<_> = instances.iter().map(|id| &id.role).collect();
         let roles = roles.into_iter().map(|role| RoleFootprint {
             name: role.clone(),
-            stop_within: LONGEST_STOP,
+            stop_within: FALLBACK_STOP_TIMEOUT,
             has_data: true,
         });
         let mut places = service_folders(&paths, name.as_str());
@@ -180,7 +181,8 @@ impl FootprintSource<'_> {
         }
     }
 
-    /// Returns what follows from a service's descriptor and settings alone.
+    /// Returns the part of a service's footprint that follows from its descriptor and settings
+    /// alone.
     fn describe_service(
         self,
         name: &ServiceName,
@@ -212,7 +214,7 @@ impl FootprintSource<'_> {
 
         let specs = descriptor.external_state.iter();
         for spec in specs.filter(|spec| spec.when.holds_with(settings)) {
-            // A service that is only used if it is there has nothing in it otherwise.
+            // The service has no state in an optional store that is not in the cluster.
             if descriptor.needs.iter().any(|need| {
                 need.is_used_if_present()
                     && Some(need.service()) == spec.store.as_ref()
@@ -229,7 +231,7 @@ impl FootprintSource<'_> {
             };
             for template in &spec.paths {
                 let path = TemplateRenderer::new().render(&place, template, &values)?;
-                // The root of a store has the data of all others too.
+                // Never claim the root of a store: it holds the data of all other services too.
                 if path.trim_matches('/').is_empty() {
                     continue;
                 }

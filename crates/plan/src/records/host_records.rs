@@ -27,8 +27,8 @@ use super::footprints::FootprintSource;
 use super::removed_services::{carry_over, find_removed_services};
 use super::unlisted_topics::{topic_keys_to_record, topics_to_record};
 
-/// The end of the key under which an instance's first data folder is recorded.
-const FIRST_FOLDER: &str = " first data folder";
+/// The suffix of the key under which an instance's first data directory is recorded.
+const FIRST_FOLDER_SUFFIX: &str = " first data folder";
 
 /// Refuses changes of values that are fixed since the first deploy.
 ///
@@ -38,7 +38,7 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
         return Vec::new();
     }
 
-    // By key, so that a change is reported once and not for each host.
+    // Collect by key, so that a change is reported once and not for each host.
     let mut refused = BTreeMap::new();
     let prefix = input.cluster.prefix.as_ref().map(ToString::to_string);
     if let Some(record) = input.records().find(|record| record.prefix != prefix) {
@@ -61,7 +61,7 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
     let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
     fixed.retain(|key, _| {
         let id = key
-            .strip_suffix(FIRST_FOLDER)
+            .strip_suffix(FIRST_FOLDER_SUFFIX)
             .and_then(|id| id.parse().ok());
         id.is_none_or(|id| initialized_data.has_instance(&id))
     });
@@ -86,10 +86,11 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
     refused.into_values().collect()
 }
 
-/// Says how to put a fixed value back into the inventory. `key` is such as `service.setting`.
+/// Returns help on restoring a fixed value in the inventory. `key` has a form such as
+/// `service.setting`.
 fn fixed_value_help(key: &str, old: &str) -> String {
     match key.split_once('.') {
-        _ if key.ends_with(FIRST_FOLDER) => {
+        _ if key.ends_with(FIRST_FOLDER_SUFFIX) => {
             format!("put the folder that holds {old} first under `data:` again")
         }
         Some((service, setting)) if !key.contains('@') => {
@@ -154,13 +155,14 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
             all.insert(format!("{} {name}", member.id), at);
         }
 
-        // What was written into the first folder is looked for there.
+        // The first data directory is fixed, since files that were written there are expected
+        // there.
         if formats_folders {
             let first = member
                 .env
                 .get(hook_environment::DATA)
                 .and_then(|all| all.split(':').next());
-            let key = format!("{}{FIRST_FOLDER}", member.id);
+            let key = format!("{}{FIRST_FOLDER_SUFFIX}", member.id);
             all.extend(first.map(|first| (key, first.to_owned())));
         }
     }
@@ -188,7 +190,7 @@ pub(crate) struct RecordContents<'a> {
 
 /// Builds the record that each listed host gets at the start or at the end of a stage.
 ///
-/// It keeps what the host's present record says of services that have left the inventory.
+/// The new record keeps the current record's entries for services that have left the inventory.
 ///
 /// # Errors
 /// When a path of a service's `external_state` can't be rendered.
@@ -218,7 +220,8 @@ pub(crate) fn new_records(
     let mut security = security_record_during(&input.cluster.security);
     security.previous.take_if(|_| is_stage_end);
 
-    // An older sdtd would switch security off, or raise pinned settings.
+    // The format keeps out older sdtd versions, which would switch security off or raise pinned
+    // settings.
     let format = if !security.is_plain() {
         RECORD_FORMAT
     } else if finalized.is_empty() {
@@ -242,7 +245,8 @@ pub(crate) fn new_records(
     }
     let replaced = host_replacement::replacements_to_record(input, &mut hosts, is_stage_end);
 
-    // These are shared: they are the same on every host, and as large as the cluster.
+    // Share these maps between the records: they are the same on every host, and grow with the
+    // cluster.
     let hosts = Arc::new(hosts);
     let fixed = Arc::new(fixed);
     let placed = placement.instances.iter().chain(&placement.leaving);
@@ -257,18 +261,21 @@ pub(crate) fn new_records(
     let topic_keys = topic_keys_to_record(input, is_stage_end);
 
     let mut by_host: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
-    for one in contents.desired {
-        by_host.entry(&one.member.id.host).or_default().push(one);
+    for instance in contents.desired {
+        by_host
+            .entry(&instance.member.id.host)
+            .or_default()
+            .push(instance);
     }
 
     let mut records = BTreeMap::new();
     for (host, host_spec) in input.cluster.listed_hosts() {
         let here = by_host.remove(host).unwrap_or_default();
         let mut owns = BTreeSet::new();
-        for one in &here {
-            let files = one.files.iter().filter(|file| !file.first_start_only);
+        for instance in &here {
+            let files = instance.files.iter().filter(|file| !file.first_start_only);
             owns.extend(files.map(|file| file.path.clone()));
-            owns.insert(one.unit.path.clone());
+            owns.insert(instance.unit.path.clone());
         }
 
         let source = FootprintSource {
@@ -293,11 +300,17 @@ pub(crate) fn new_records(
             security: security.clone(),
             has_ledger: true,
             owns,
-            data: services.values().flat_map(|one| one.data.clone()).collect(),
-            units: here.iter().map(|one| one.member.unit.clone()).collect(),
+            data: services
+                .values()
+                .flat_map(|service| service.data.clone())
+                .collect(),
+            units: here
+                .iter()
+                .map(|instance| instance.member.unit.clone())
+                .collect(),
             ports: here
                 .iter()
-                .flat_map(|one| one.member.ports.values().copied())
+                .flat_map(|instance| instance.member.ports.values().copied())
                 .collect(),
             prefix: input.cluster.prefix.as_ref().map(ToString::to_string),
             hosts: Arc::clone(&hosts),
@@ -309,7 +322,11 @@ pub(crate) fn new_records(
             services,
         };
 
-        if let Some(old) = input.facts.get(host).and_then(|one| one.record.as_ref()) {
+        if let Some(old) = input
+            .facts
+            .get(host)
+            .and_then(|facts| facts.record.as_ref())
+        {
             for service in &removed {
                 carry_over(service, input.cluster, old, &mut record);
             }

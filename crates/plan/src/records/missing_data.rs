@@ -12,8 +12,8 @@ use crate::hosts::paths::HostPaths;
 use crate::hosts::role_moves;
 use crate::render::context::RenderContext;
 
-/// Refuses to start instances that lost their data, unless they are to be reinitialized. It also
-/// refuses to reinitialize one that has data of which no other instance has a copy.
+/// Refuses to start instances that lost their data, unless they are to be reinitialized. Also
+/// refuses to reinitialize an instance that holds the only copy of its data.
 #[must_use]
 pub(crate) fn empty_start_refusals(
     context: &RenderContext<'_>,
@@ -44,7 +44,7 @@ pub(crate) fn empty_start_refusals(
     // An interrupted reinitialization may have left files in the folders.
     let begun = role_moves::instances_to_reinitialize(context.cluster, context.facts);
     for id in instances_to_reinitialize {
-        let is_placed = desired.iter().any(|one| &one.member.id == id);
+        let is_placed = desired.iter().any(|instance| &instance.member.id == id);
         let role = context.catalog.role_spec(&id.service, &id.role);
         let data = role.and_then(|role| role.data.as_ref());
         let has_copies = data.is_some_and(|data| !data.may_reinitialize.is_empty());
@@ -140,14 +140,14 @@ pub(crate) fn instances_with_lost_data<'a>(
     initialized_data: &InitializedData,
 ) -> BTreeMap<&'a InstanceId, Vec<String>> {
     let mut lost = BTreeMap::new();
-    for one in desired {
-        let Some(facts) = context.facts.get(&one.member.id.host) else {
+    for instance in desired {
+        let Some(facts) = context.facts.get(&instance.member.id.host) else {
             continue;
         };
 
-        let folders = initialized_data.lost_folders(one, facts);
+        let folders = initialized_data.lost_folders(instance, facts);
         if !folders.is_empty() {
-            lost.insert(&one.member.id, folders);
+            lost.insert(&instance.member.id, folders);
         }
     }
     lost

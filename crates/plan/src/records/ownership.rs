@@ -1,13 +1,13 @@
 //! Makes sure that sdtd only changes what it created on a host: everything that the host's ledger
 //! lists.
 //!
-//! 1. Steps write each thing into the ledger before they create it (`host/steps.sh`).
-//! 2. A plan is refused if something else is at a place that it needs (`check/foreign_things.rs`).
+//! 1. Steps add each resource to the ledger before they create it (`host/steps.sh`).
+//! 2. A plan is refused if a foreign object is at a path that it needs (`check/foreign_things.rs`).
 //! 3. Removal deletes the entries of the ledger, one by one.
 //!
 //! Hosts to which an earlier version deployed have no ledger. It is derived here from their record,
-//! and the next deploy writes it. A damaged ledger is completed in the same way. Things that
-//! the record does not prove to be sdtd's stay.
+//! and the next deploy writes it. A damaged ledger is completed in the same way. Anything that the
+//! record does not prove to be sdtd's is left alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,14 @@ use sdtd_inventory::{Cluster, Host};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::marked_block::read_marked_block;
+use sdtd_plan_model::read_marked_block;
 
 use crate::desired::damage::has_sdtd_header;
 use crate::hosts::firewall::FirewallPaths;
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
 
-/// Derives a ledger from the record for each host whose own is missing or damaged.
+/// Derives a ledger from the record for each host whose ledger is missing or damaged.
 pub fn derive_missing_ledgers(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -39,7 +39,8 @@ pub fn derive_missing_ledgers(
         let paths = HostPaths::new(cluster, host);
         let is_torn = facts.damaged_files.contains(&paths.ledger_file());
         let Some(record) = &facts.record else {
-            // The record precedes all else, so the lost entries had no subjects yet.
+            // The record is written before anything else, so the resources of the lost entries were
+            // not created yet.
             facts.is_ledger_derived = is_torn;
             continue;
         };
@@ -53,7 +54,8 @@ pub fn derive_missing_ledgers(
             facts.damaged_files.insert(paths.ledger_file());
             ledger
         } else {
-            // A run may have been cut off between the record and the first entry.
+            // A run may have been interrupted between writing the record and the first ledger
+            // entry.
             facts.ledger.get_or_insert_default();
             continue;
         };
@@ -75,7 +77,7 @@ fn has_unclaimed_file(facts: &HostFacts, record: &HostRecord) -> bool {
     })
 }
 
-/// Returns what is left of a damaged ledger, with all that the record and the facts prove.
+/// Returns the surviving entries of a damaged ledger, plus all that the record and the facts prove.
 fn complete_ledger(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -102,7 +104,8 @@ fn complete_ledger(
         !is_absent_file && !is_within(path, &paths.state_folder())
     });
 
-    // What survives is more exact: it knows which folders were only borrowed.
+    // Surviving entries override derived ones, since they show which directories were only
+    // borrowed.
     let survivors = facts.ledger.clone().unwrap_or_default();
     ledger.paths.extend(survivors.paths);
     ledger.users.extend(survivors.users);
@@ -120,7 +123,7 @@ fn ledger_from_record(
 ) -> Ledger {
     let mut ledger = Ledger::default();
     let mut add_claim = |path: &str, claim: PathClaim| {
-        // On a local host nothing but sdtd makes the folders of a system.
+        // On a local host, sdtd has created all parent directories below the root too.
         let above = path.match_indices('/').map(|(at, _)| &path[..at]);
         for folder in above.filter(|folder| folder.len() >= paths.root.len().max(1)) {
             if !paths.root.is_empty() {
@@ -215,7 +218,7 @@ pub fn taken_host_refusals(
     problems
 }
 
-/// Returns another cluster with the same prefix on a host, if any; `None` if this one has a record
+/// Returns another cluster with the same prefix on a host, if any; `None` if `cluster` has a record
 /// or ledger there.
 #[must_use]
 pub(crate) fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {

@@ -1,8 +1,8 @@
 //! Predicts the facts of hosts after the steps of a plan: its later stages are planned from them.
 //! Pure.
 //!
-//! The scenarios in `tests/` compare the predictions with what steps do: each file of a later stage
-//! names the text that it expects, and its step fails if there is another one.
+//! The scenarios in `tests/` compare the predictions with what steps do: each file step of a later
+//! stage names the content that it expects, and fails if the file differs.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use tracing::debug;
 
 use sdtd_facts::{DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, parse_record};
 use sdtd_model::id::HostName;
-use sdtd_plan_model::marked_block::replace_marked_block;
-use sdtd_plan_model::{Step, UnitChange, Wave};
+use sdtd_plan_model::{Step, UnitChange, Wave, replace_marked_block};
 
 use crate::desired::DesiredInstance;
 use crate::hosts::paths::{LEDGER, RECORD};
 use crate::packages::dpkg_marker_files;
 
-/// Predicts the facts of the hosts after these waves, once all that they start is ready.
+/// Predicts the facts of the hosts after these waves, assuming that all started instances are
+/// ready.
 #[must_use]
 pub(crate) fn facts_after_waves(
     facts: &BTreeMap<HostName, HostFacts>,
@@ -32,9 +32,9 @@ pub(crate) fn facts_after_waves(
         for step in &batch.steps {
             apply_step_to_facts(host, step);
             if let Step::Unit { unit, to, .. } = step {
-                let instance = desired
-                    .iter()
-                    .find(|one| one.member.id.host == batch.host && &one.member.unit == unit);
+                let instance = desired.iter().find(|instance| {
+                    instance.member.id.host == batch.host && &instance.member.unit == unit
+                });
                 apply_unit_change(host, unit, *to, instance);
             }
         }
@@ -120,7 +120,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             let is_new = !host.links.contains_key(path);
             claim_path(host, path, is_new.then_some(PathClaim::File));
             host.links.insert(path.clone(), to.clone());
-            // The distribution's trees are looked for as folders.
+            // The facts report the home of a distribution package as a directory.
             host.dirs.entry(to.clone()).or_insert(DirFact {
                 mode: "0755".to_owned(),
                 owner: "root".to_owned(),
@@ -134,7 +134,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
         Step::Once { marker, .. } => _ = host.markers.insert(marker.clone()),
         Step::Remove { path, .. } => remove_path(host, path),
         Step::SetAside { path } => empty_folder(host, path),
-        // Nothing else may be in it by then.
+        // This step only checks that the directory is empty, and changes nothing.
         Step::RequireEmpty { .. } => {}
         Step::RemoveEmpty { path } => _ = host.dirs.remove(path),
         Step::GiveBack { path, mode, owner } => {
@@ -153,7 +153,8 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
     }
 }
 
-/// A started instance counts as ready, and its data as present.
+/// Applies a unit change to a host's facts. A started instance counts as ready, and its data as
+/// present.
 fn apply_unit_change(
     host: &mut HostFacts,
     unit_name: &str,
@@ -175,8 +176,8 @@ fn apply_unit_change(
                 running: wanted,
                 ..UnitFact::default()
             };
-            // Once it is ready its data are there.
-            let guards = instance.into_iter().flat_map(|one| &one.guards);
+            // Once the instance is ready, its data markers exist.
+            let guards = instance.into_iter().flat_map(|desired| &desired.guards);
             host.markers
                 .extend(guards.map(|guard| guard.marker.clone()));
         }

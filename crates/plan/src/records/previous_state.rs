@@ -27,10 +27,12 @@ use crate::transitions::finalization::pinned_keys;
 
 use super::removed_services::is_deployed;
 
-/// The first line of the file.
-const HEAD: &str = "# What this host had before its last change; `sdtd rollback` brings it back.\n";
+/// The first line of the file with the previous state.
+const HEADER: &str =
+    "# What this host had before its last change; `sdtd rollback` brings it back.\n";
 
-/// The second line of the file, and its last. A file of an earlier version has neither.
+/// The second and the last line of the file with the previous state. A file written by an earlier
+/// version has neither.
 const BEGIN: &str = "begin\n";
 const END: &str = "\nend\n";
 
@@ -67,7 +69,7 @@ impl PreviousHostState {
                 continue;
             }
 
-            // A local host's folder may have blanks in its path.
+            // The paths of a local host may contain spaces.
             match line.split_once(' ') {
                 Some(("target", hash)) => hash.clone_into(&mut read.target),
                 Some(("link", both)) => {
@@ -95,7 +97,7 @@ impl PreviousHostState {
     /// It has the files line by line, so that secrets can be masked by their keys.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let mut text = format!("{HEAD}{BEGIN}target {}\n", self.target);
+        let mut text = format!("{HEADER}{BEGIN}target {}\n", self.target);
         for (name, hash) in &self.added {
             text += &format!("added {name} {hash}\n");
         }
@@ -115,7 +117,7 @@ impl PreviousHostState {
     /// Whether the text of the file is truncated or garbled. A rollback would spread that damage.
     #[must_use]
     pub fn is_damaged(text: &str) -> bool {
-        let is_complete = match text.strip_prefix(HEAD) {
+        let is_complete = match text.strip_prefix(HEADER) {
             Some(rest) if rest.starts_with(BEGIN) => rest.ends_with(END),
             Some(rest) => rest.ends_with('\n'),
             None => false,
@@ -142,7 +144,7 @@ impl PreviousHostState {
             || self.files.values().any(|text| text.contains(tree))
     }
 
-    /// If an interrupted run of the same change saved `earlier`, uses its entries, which are the
+    /// If an interrupted run of the same change saved `earlier`, prefers its entries, which are the
     /// true old state. Otherwise changes nothing.
     fn merge_if_same_change(mut self, earlier: &Self) -> Self {
         if earlier.target == self.target {
@@ -153,8 +155,7 @@ impl PreviousHostState {
     }
 }
 
-/// Reads the state before the last change that a host keeps; `None` if it keeps none, or that
-/// is damaged.
+/// Reads a host's saved state from before the last change; `None` if it is missing or damaged.
 #[must_use]
 pub(crate) fn read_previous_state(
     paths: &HostPaths,
@@ -186,7 +187,8 @@ pub(crate) fn states_to_keep(
     for (_, paths, facts) in context.asked_hosts() {
         added.extend(read_previous_state(&paths, facts).unwrap_or_default().added);
     }
-    // After a later change, even of other hosts only, these services are no longer the last one.
+    // After a later change, even on other hosts only, adding these services is no longer the last
+    // change.
     added.retain(|_, target| *target == *cluster_target);
 
     // A first deploy has no state before it.
@@ -205,16 +207,21 @@ pub(crate) fn states_to_keep(
             added: added.clone(),
             ..PreviousHostState::default()
         };
-        let mut here = desired.iter().filter(|one| &one.member.id.host == name);
-        let is_current = here.all(|one| is_deployed_as_desired(one, facts));
+        let mut here = desired
+            .iter()
+            .filter(|instance| &instance.member.id.host == name);
+        let is_current = here.all(|instance| is_deployed_as_desired(instance, facts));
         for (path, text) in &files {
             let old = facts.files.get(*path).filter(|old| old.text != *text);
             if let Some(old) = old.filter(|old| !is_damaged(&old.text, text, is_current)) {
                 now.files.insert((*path).to_owned(), old.text.clone());
             }
         }
-        for one in desired.iter().filter(|one| &one.member.id.host == name) {
-            for (path, text) in obsolete_extra_files(context.catalog, &paths, one, facts) {
+        for instance in desired
+            .iter()
+            .filter(|instance| &instance.member.id.host == name)
+        {
+            for (path, text) in obsolete_extra_files(context.catalog, &paths, instance, facts) {
                 now.files.insert(path.clone(), text.clone());
             }
         }
@@ -241,7 +248,7 @@ fn hash_target(files: &BTreeMap<&str, &str>, links: &BTreeMap<String, String>) -
     sha256_hex(&format!("{files:?} {links:?}"))[..16].to_owned()
 }
 
-/// Returns the services that the last change added, as far as any host has saved that.
+/// Returns the services that the last change added, according to the saved state of any host.
 pub(crate) fn added_services(cluster: &Cluster, facts: &Facts) -> BTreeSet<ServiceName> {
     let states = cluster.listed_hosts().filter_map(|(name, host)| {
         read_previous_state(&HostPaths::new(cluster, host), facts.get(name)?)
@@ -253,12 +260,12 @@ pub(crate) fn added_services(cluster: &Cluster, facts: &Facts) -> BTreeSet<Servi
 /// added, and without those that were never deployed.
 ///
 /// # Errors
-/// When a service that stays needs one of these, so that its files can't be rendered without it.
+/// When a remaining service depends on an omitted one, so that its files can't be rendered.
 pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Problem> {
     let added = added_services(input.cluster, input.facts);
     let mut cluster = input.cluster.clone();
 
-    // Each service comes after those that it needs.
+    // Services are in dependency order, so the reverse order visits dependents first.
     let mut needed_by: BTreeMap<&ServiceName, &ServiceName> = BTreeMap::new();
     for (name, service) in input.cluster.services.iter().rev() {
         let is_new = added.contains(name) || !is_deployed(input.cluster, input.facts, name);
@@ -280,28 +287,29 @@ pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Probl
     Ok(cluster)
 }
 
-/// Gives the desired files their texts from before the last change, or else their present ones.
+/// Replaces the contents of the desired files with those from before the last change, or else with
+/// their current contents.
 ///
 /// It also brings back added files that were removed. Certificates stay as they are.
 pub(crate) fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
-    for one in desired {
-        let Some(facts) = context.facts.get(&one.member.id.host) else {
+    for instance in desired {
+        let Some(facts) = context.facts.get(&instance.member.id.host) else {
             continue;
         };
-        let host = &context.cluster.hosts[&one.member.id.host];
+        let host = &context.cluster.hosts[&instance.member.id.host];
         let paths = HostPaths::new(context.cluster, host);
         let previous = read_previous_state(&paths, facts).unwrap_or_default();
 
-        let restored = restored_extra_files(context.catalog, &paths, one, &previous.files);
-        one.files.extend(restored);
-        for file in one.files.iter_mut().chain([&mut one.unit]) {
+        let restored = restored_extra_files(context.catalog, &paths, instance, &previous.files);
+        instance.files.extend(restored);
+        for file in instance.files.iter_mut().chain([&mut instance.unit]) {
             let present = facts.files.get(&file.path).map(|now| &now.text);
             if let Some(text) = previous.files.get(&file.path).or(present) {
                 file.text.clone_from(text);
             }
         }
-        one.certificate = None;
-        one.fingerprint_file.1 = config_fingerprint(&one.files, &one.unit);
+        instance.certificate = None;
+        instance.fingerprint_file.1 = config_fingerprint(&instance.files, &instance.unit);
     }
 }
 
@@ -314,14 +322,14 @@ pub(crate) fn lost_folder_refusals(
     initialized_data: &InitializedData,
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
-    for one in restored {
-        let id = &one.member.id;
+    for instance in restored {
+        let id = &instance.member.id;
         let Some(facts) = context.facts.get(&id.host) else {
             continue;
         };
 
-        let files = || one.files.iter().chain([&one.unit]);
-        for guard in one
+        let files = || instance.files.iter().chain([&instance.unit]);
+        for guard in instance
             .guards
             .iter()
             .filter(|guard| initialized_data.has_folder(guard))
@@ -381,11 +389,11 @@ pub(crate) fn irreversible_change_refusals(
     }
 
     // Restored files that pin a setting are from before the finalization.
-    for one in restored {
-        let service = &one.member.id.service;
+    for instance in restored {
+        let service = &instance.member.id.service;
         let is_pinned = |key: &String| {
             let line = format!("{key}=");
-            let mut lines = one.files.iter().flat_map(|file| file.text.lines());
+            let mut lines = instance.files.iter().flat_map(|file| file.text.lines());
             lines.any(|text| text.starts_with(&line))
         };
         let finalized = !context.unfinalized.contains_key(service);
@@ -405,8 +413,8 @@ pub(crate) fn irreversible_change_refusals(
     problems.into_values().collect()
 }
 
-/// Returns the folder of the package to which a link pointed before the last change, else the
-/// present one.
+/// Returns the directory of the package to which a link pointed before the last change, else the
+/// link's current target.
 #[must_use]
 pub(crate) fn previous_package_tree(
     paths: &HostPaths,
@@ -432,9 +440,9 @@ fn restorable_texts<'a>(
 ) -> BTreeMap<&'a str, &'a str> {
     let here = desired
         .iter()
-        .filter(move |one| &one.member.id.host == host);
+        .filter(move |instance| &instance.member.id.host == host);
     // The internal files describe a certificate, whose earlier key is gone.
-    here.flat_map(|one| one.files.iter().chain([&one.unit]))
+    here.flat_map(|instance| instance.files.iter().chain([&instance.unit]))
         .filter(|file| !file.first_start_only && !file.is_internal)
         .map(|file| (file.path.as_str(), file.text.as_str()))
         .collect()
@@ -468,11 +476,11 @@ mod tests {
     }
 
     #[test]
-    fn it_reads_back_as_written() {
-        let one = previous("t", "a=1\n\nlink b c\n");
-        assert_eq!(PreviousHostState::parse(&one.to_text()), one);
-        assert!(one.needs_package("/store/a-1-x") && !one.needs_package("/store/b"));
-        let text = one.to_text().replace("/etc", "/a b/etc");
+    fn previous_state_round_trips() {
+        let state = previous("t", "a=1\n\nlink b c\n");
+        assert_eq!(PreviousHostState::parse(&state.to_text()), state);
+        assert!(state.needs_package("/store/a-1-x") && !state.needs_package("/store/b"));
+        let text = state.to_text().replace("/etc", "/a b/etc");
         let text = text
             .replace("/opt", "/a b/opt")
             .replace("/store", "/a b/store");
@@ -484,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_goes_on_remembers_what_its_first_run_saw() {
+    fn resumed_change_keeps_state_saved_by_first_run() {
         let first = previous("t", "a=1\n");
         assert_eq!(previous("t", "a=2\n").merge_if_same_change(&first), first);
         let next = previous("u", "a=2\n");

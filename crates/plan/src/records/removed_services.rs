@@ -1,11 +1,11 @@
 //! The services that the hosts' records name and the inventory does not.
 //!
-//! 1. All that is known of them comes from the records, so that neither their settings nor their
-//!    folders in the catalog are needed.
-//! 2. Records keep such a service until its removal is complete. An interrupted run, or a host that
-//!    was off, is thus noticed by the next one.
-//! 3. If it has data, records keep it after that too, marked as removed: with its hosts, numbers,
-//!    version and fixed values. A service that returns is then planned like one that is stopped.
+//! 1. Everything about these services comes from the records, so neither their settings nor their
+//!    directories in the catalog are needed.
+//! 2. Records keep such a service until its removal is complete. So the next run notices an
+//!    interrupted removal, or a host that was unreachable.
+//! 3. A service with data stays in the records after that too, marked as removed: with its hosts,
+//!    numbers, version and fixed values. If it is re-added, it is planned like a stopped service.
 //!
 //! `operations/service_removal.rs` has the steps.
 
@@ -27,56 +27,62 @@ use crate::placement::place_instances;
 
 use super::footprints::{FootprintSource, is_recorded_app};
 
-/// A service that has left the inventory, and what the hosts have of it.
+/// A service that has left the inventory, and what remains of it on the hosts.
 #[derive(Debug, Clone)]
 pub(crate) struct RemovedService {
     pub(crate) name: ServiceName,
-    /// Its footprint on each reachable host whose record names it.
+    /// The service's footprint on each reachable host whose record names it.
     pub(crate) footprints: BTreeMap<HostName, ServiceFootprint>,
-    /// Its recorded instances, also on unreachable hosts.
+    /// The service's recorded instances, including those on unreachable hosts.
     pub(crate) instances: BTreeSet<InstanceId>,
-    /// Whether it has data, on hosts or in other services.
+    /// Whether the service has data, on hosts or in other services.
     pub(crate) has_data: bool,
-    /// Whether the user asked for the deletion of its data.
+    /// Whether the user asked for the deletion of the service's data.
     pub(crate) deletes_data: bool,
 }
 
 impl RemovedService {
-    /// Whether a host has more of it than its data.
+    /// Whether the service is still installed on any host, as opposed to having only kept data.
     pub(crate) fn is_installed(&self) -> bool {
-        self.footprints.values().any(|one| !one.is_removed)
+        self.footprints
+            .values()
+            .any(|footprint| !footprint.is_removed)
     }
 
-    /// Whether it has no processes, but is only installed for others.
+    /// Whether the service has no processes, and is only installed as a dependency.
     pub(crate) fn is_package(&self) -> bool {
-        self.footprints.values().all(|one| one.roles.is_empty())
+        self.footprints
+            .values()
+            .all(|footprint| footprint.roles.is_empty())
     }
 
-    /// Whether it has data after the plan.
+    /// Whether the service still has data after the plan.
     pub(crate) fn keeps_data(&self) -> bool {
         self.has_data && !self.deletes_data
     }
 
-    /// Whether it is made to have data folders on hosts.
+    /// Whether the service is defined to keep data directories on hosts.
     pub(crate) fn has_data_folders(&self) -> bool {
-        self.footprints
-            .values()
-            .any(|one| !one.data.is_empty() || one.roles.iter().any(|role| role.has_data))
+        self.footprints.values().any(|footprint| {
+            !footprint.data.is_empty() || footprint.roles.iter().any(|role| role.has_data)
+        })
     }
 
-    /// Returns the paths that it has in other services.
+    /// Returns the paths that the service has in other services.
     pub(crate) fn external_paths(&self) -> BTreeSet<&ExternalPath> {
         let footprints = self.footprints.values();
-        footprints.flat_map(|one| &one.external).collect()
+        footprints
+            .flat_map(|footprint| &footprint.external)
+            .collect()
     }
 
-    /// Returns the services that it needed directly.
+    /// Returns the service's direct dependencies.
     pub(crate) fn needs(&self) -> BTreeSet<&ServiceName> {
         let footprints = self.footprints.values();
-        footprints.flat_map(|one| &one.needs).collect()
+        footprints.flat_map(|footprint| &footprint.needs).collect()
     }
 
-    /// Returns its data folders that sdtd created on a host, without those of
+    /// Returns the service's data directories that sdtd created on a host, without those of
     /// [`Self::unused_data_on`].
     pub(crate) fn data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
         let unused = self.unused_data_on(host, facts);
@@ -85,12 +91,12 @@ impl RemovedService {
         folders
     }
 
-    /// Returns the data folder of an app if the facts show that it is empty, as that of most apps
-    /// is.
+    /// Returns an app's data directory if the facts show that it is empty, as it is for most apps.
     pub(crate) fn unused_data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
         let mut folders = self.own_data_folders(host, facts);
         folders.retain(|folder| {
-            // Facts have the folder above it only if they were asked for both.
+            // The parent is in the facts only if both directories were requested, so it proves that
+            // the data directory was checked.
             let facts = &facts[host];
             facts
                 .record
@@ -110,14 +116,17 @@ impl RemovedService {
         folders.filter(|folder| facts.owns_path(folder)).collect()
     }
 
-    /// Returns a note that says where its data are, and how to use or delete them.
+    /// Returns a note that says where the service's data are, and how to use or delete them.
     pub(crate) fn kept_data_note(&self, facts: &Facts) -> Problem {
         let name = &self.name;
         let hosts = self.footprints.keys();
         let hosts = hosts.filter(|host| !self.data_on(host, facts).is_empty());
         let hosts: Vec<&str> = hosts.map(HostName::as_str).collect();
-        let external = self.external_paths().into_iter().filter(|one| one.is_data);
-        let stores: BTreeSet<&str> = external.map(|one| one.store.as_str()).collect();
+        let external = self
+            .external_paths()
+            .into_iter()
+            .filter(|path| path.is_data);
+        let stores: BTreeSet<&str> = external.map(|path| path.store.as_str()).collect();
 
         let mut places = Vec::new();
         if !hosts.is_empty() {
@@ -131,7 +140,7 @@ impl RemovedService {
     }
 }
 
-/// Returns the services that have left the inventory, each before those that it needs.
+/// Returns the services that have left the inventory, dependents before their dependencies.
 pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService> {
     let PlanInput { cluster, facts, .. } = input;
     let mut records = valid_records(cluster, facts);
@@ -142,7 +151,9 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
     let initialized_data = InitializedData::from_hosts(cluster, facts);
     let mut found: BTreeMap<ServiceName, RemovedService> = BTreeMap::new();
     for host in cluster.hosts.values() {
-        let record = facts.get(&host.name).and_then(|one| one.record.as_ref());
+        let record = facts
+            .get(&host.name)
+            .and_then(|facts| facts.record.as_ref());
         let Some(record) = record.filter(|_| !cluster.replaced.contains_key(&host.name)) else {
             continue;
         };
@@ -176,9 +187,11 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
         };
         let store_exists = |store: &ServiceName| {
             cluster.services.contains_key(store)
-                || sorted.iter().any(|one| &one.name == store && one.has_data)
+                || sorted
+                    .iter()
+                    .any(|other| &other.name == store && other.has_data)
         };
-        // Without the folders that it describes, metadata in a store is worth nothing.
+        // Metadata in a store is worthless without the data directories that it describes.
         service.has_data = if service.has_data_folders() {
             let mut hosts = service.footprints.keys();
             hosts.any(|host| !service.data_on(host, facts).is_empty())
@@ -188,7 +201,7 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
                     .any(|id| initialized_data.has_instance(id))
         } else {
             let mut external = service.external_paths().into_iter();
-            external.any(|one| one.is_data && store_exists(&one.store))
+            external.any(|path| path.is_data && store_exists(&path.store))
         };
         sorted.push(service);
     }
@@ -196,12 +209,18 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
     sorted
 }
 
-/// Returns a service that needs none of the others; any if they need each other in a circle.
+/// Returns a service that depends on none of the others; any service if the dependencies form a
+/// cycle.
 fn first_without_needs(services: &BTreeMap<ServiceName, RemovedService>) -> Option<ServiceName> {
     let mut all = services.values();
-    let free = all.find(|one| !one.needs().iter().any(|need| services.contains_key(*need)));
+    let free = all.find(|service| {
+        !service
+            .needs()
+            .iter()
+            .any(|need| services.contains_key(*need))
+    });
     free.or(services.values().next())
-        .map(|one| one.name.clone())
+        .map(|service| service.name.clone())
 }
 
 fn unlisted_names(cluster: &Cluster, record: &HostRecord) -> BTreeSet<ServiceName> {
@@ -221,7 +240,7 @@ pub(crate) fn is_key_of(key: &str, service: &ServiceName) -> bool {
         .is_some_and(|(name, _)| name == service.as_str())
 }
 
-/// Copies what a host's `old` record says of a removed service into its `new` one.
+/// Copies the entries of a removed service from a host's `old` record into its `new` record.
 pub(crate) fn carry_over(
     service: &RemovedService,
     cluster: &Cluster,
@@ -235,7 +254,7 @@ pub(crate) fn carry_over(
     new.services.insert(name.clone(), footprint.clone());
     new.data.extend(footprint.data.iter().cloned());
 
-    // A host that has left the cluster has taken its instances along.
+    // Instances on hosts that have left the cluster are dropped.
     let mut instances = recorded_placement(cluster, old);
     instances.retain(|id, _| &id.service == name && cluster.is_listed(&id.host));
     Arc::make_mut(&mut new.placement).extend(instances);
@@ -251,7 +270,8 @@ pub(crate) fn carry_over(
     }
 }
 
-/// Changes a record as the end of a service's removal does: it keeps only what the data need.
+/// Updates a record for the end of a service's removal: only the entries that kept data need
+/// remain.
 pub(crate) fn complete_removal(service: &RemovedService, record: &mut HostRecord) {
     let name = &service.name;
     // Only data folders tie instances to their hosts.
@@ -282,10 +302,10 @@ fn parent_of(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(parent, _)| parent)
 }
 
-/// Returns what each host must be asked about services that have left the inventory.
+/// Returns the facts to request from each host about services that have left the inventory.
 ///
-/// These are their units, since the packages of any other unit count as another cluster's, and the
-/// data folders of apps.
+/// The request covers their units, since the packages of any unit that is not requested count as
+/// another cluster's, and the data directories of apps.
 #[must_use]
 pub fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
     let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
@@ -333,7 +353,8 @@ pub fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
     notes
 }
 
-/// Refuses a plan that would lose data that nobody named, or could not delete all that was named.
+/// Refuses a plan that would lose data that `--delete-data` did not name, or that could not delete
+/// all the data that it named.
 pub(crate) fn removal_refusals(input: PlanInput<'_>, removed: &[RemovedService]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for name in &input.options.data_to_delete {
@@ -349,8 +370,9 @@ pub(crate) fn removal_refusals(input: PlanInput<'_>, removed: &[RemovedService])
     problems
 }
 
-/// Refuses to switch security off over kept state in another service. Only the `after_phase` hook of
-/// the service itself would lift its permissions, and without certificates nobody could use it again.
+/// Refuses to switch security off while a removed service has kept state in another service. Only
+/// the removed service's `after_phase` hook would lift the ACLs on that state, and without
+/// certificates nobody could access it again.
 fn locked_state_refusal(input: PlanInput<'_>, service: &RemovedService) -> Option<Problem> {
     let name = &service.name;
     let security = &input.cluster.security;
@@ -375,7 +397,7 @@ fn locked_state_refusal(input: PlanInput<'_>, service: &RemovedService) -> Optio
 
 /// Whether a service of the inventory loses an instance, or may have had one on a host that leaves.
 fn leaves_a_host(input: PlanInput<'_>, name: &ServiceName) -> bool {
-    let records = Vec::from_iter(valid_records(input.cluster, input.facts));
+    let records: Vec<_> = valid_records(input.cluster, input.facts).collect();
     let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
     let placement = place_instances(input.cluster, input.catalog, &records, &initialized_data);
     input.cluster.services.contains_key(name)
@@ -400,7 +422,8 @@ fn nothing_to_delete(cluster: &Cluster, name: &ServiceName, removed: &[RemovedSe
     Problem::new(ErrorCode::InvalidArgument, cause).with_help(help)
 }
 
-/// Refuses to go on without a host that has data of a service, and to clean a host with kept data.
+/// Refuses a removal while a host with the service's data is unreachable, and refuses to clean a
+/// leaving host that has kept data.
 fn host_refusals(input: PlanInput<'_>, service: &RemovedService) -> Vec<Problem> {
     let name = &service.name;
     let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
@@ -412,13 +435,14 @@ fn host_refusals(input: PlanInput<'_>, service: &RemovedService) -> Vec<Problem>
             problems.push(Problem::new(ErrorCode::RemovedWhileRunning, cause).with_help(help));
         }
 
-        // Its instance would start with the host, alone, and could go on from older data.
+        // The instance would start alone when its host boots, and could resume from stale data.
         let mut here = service.instances.iter().filter(|id| &id.host == host);
         let may_start = service.is_installed() && here.any(|id| initialized_data.has_instance(id));
         if !input.facts.contains_key(host) && (may_start || service.deletes_data) {
-            let what = match service.is_installed() {
-                true => format!("{name} can't be removed"),
-                false => format!("the data of {name} can't be deleted"),
+            let what = if service.is_installed() {
+                format!("{name} can't be removed")
+            } else {
+                format!("the data of {name} can't be deleted")
             };
             let cause = format!("{host} is unreachable, and {what} without it");
             let help = format!(
@@ -430,14 +454,15 @@ fn host_refusals(input: PlanInput<'_>, service: &RemovedService) -> Vec<Problem>
     problems
 }
 
-/// Refuses to delete the data of only one of a service and the removed service that stores for it.
+/// Refuses to delete a service's data without those of the removed store that holds them, and vice
+/// versa.
 fn store_refusals(service: &RemovedService, removed: &[RemovedService]) -> Vec<Problem> {
     let name = &service.name;
     let external = service.external_paths();
     let mut problems = Vec::new();
     for store in removed.iter().filter(|store| store.has_data) {
         let mut paths = external.iter();
-        let has_data_there = paths.any(|one| one.is_data && one.store == store.name);
+        let has_data_there = paths.any(|path| path.is_data && path.store == store.name);
         if !service.has_data || !has_data_there || service.deletes_data == store.deletes_data {
             continue;
         }
@@ -464,8 +489,10 @@ pub(crate) fn needed_service_refusal(
     removed: &[RemovedService],
 ) -> Option<Problem> {
     phase.services.values().find_map(|service| {
-        let mut running = removed.iter().filter(|one| !one.is_package());
-        let needed = &running.find(|one| service.needs.contains(&one.name))?.name;
+        let mut running = removed.iter().filter(|other| !other.is_package());
+        let needed = &running
+            .find(|other| service.needs.contains(&other.name))?
+            .name;
         let name = &service.name;
         let cause =
             format!("{needed} can't be removed: {name} needs it until its migration is finalized");
@@ -485,7 +512,8 @@ pub(crate) fn returning_services<'a>(input: PlanInput<'a>) -> Vec<&'a ServiceNam
     names
 }
 
-/// Returns the way out for a returning service whose inventory does not fit its kept data.
+/// Returns a problem with advice for a re-added service whose inventory conflicts with its kept
+/// data.
 pub(crate) fn kept_data_conflict(name: &ServiceName) -> Problem {
     let cause =
         format!("{name} returns to its kept data, and must begin as it was when it was removed");

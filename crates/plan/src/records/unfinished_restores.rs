@@ -1,4 +1,4 @@
-//! The stores whose data a restore has begun to replace, and not finished.
+//! Tracks the stores in which a restore has started to replace the data, but has not finished.
 //!
 //! All hosts keep this list, so that it outlives a killed run, and is seen from any machine.
 
@@ -17,17 +17,17 @@ use crate::input::PlanInput;
 /// A restore into one store that has not ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedRestore {
-    /// The backup, as `--from` takes it.
+    /// The backup, in the form that `--from` accepts.
     pub backup: String,
-    /// The backup of what the store had before, on the operator's machine; `None` if it had no
-    /// data, or replaces them by renaming.
+    /// The backup of the store's previous data, on the operator's machine; `None` if the store had
+    /// no data, or replaces them by renaming.
     pub saved: Option<String>,
 }
 
 /// The unfinished restores by their store. A host's file has this as JSON.
 pub type UnfinishedRestores = BTreeMap<ServiceName, UnfinishedRestore>;
 
-/// Returns what the hosts know of unfinished restores into services of the inventory.
+/// Returns the unfinished restores into services of the inventory, merged from all hosts.
 #[must_use]
 pub fn find_unfinished_restores(input: PlanInput<'_>) -> UnfinishedRestores {
     let mut all = UnfinishedRestores::new();
@@ -52,7 +52,8 @@ pub fn find_unfinished_restores(input: PlanInput<'_>) -> UnfinishedRestores {
 }
 
 impl UnfinishedRestore {
-    /// Returns the note that says what the store has, and the ways out.
+    /// Returns a note that the store may have partial data, with the commands to finish or undo the
+    /// restore.
     #[must_use]
     pub fn to_note(&self, service: &ServiceName) -> Problem {
         let cause =

@@ -1,15 +1,15 @@
-//! Notices topics, and settings of topics, that have left the inventory.
+//! Detects topics, and settings of topics, that have left the inventory.
 //!
-//! sdtd never deletes such a topic, and says so once. Such a setting is reset. The service can't
-//! tell either from what a program made, so the hosts' records keep the names that the inventory
-//! had.
+//! sdtd never deletes such a topic, and warns about it once. Such a setting is reset. The service
+//! can't distinguish either from one that a client created, so the hosts' records keep the names
+//! that the inventory had.
 
 use std::collections::BTreeSet;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::{FEW_REPLICAS_KEY, TopicKeys};
-use sdtd_plan_model::service_change::{ServiceChange, TopicChange};
+use sdtd_plan_model::{ServiceChange, TopicChange};
 
 use crate::hosts::current_instances::valid_records;
 use crate::input::PlanInput;
@@ -64,7 +64,7 @@ pub(crate) fn topic_keys_to_record(input: PlanInput<'_>, is_stage_end: bool) -> 
             TopicChange::RemoveConfig { topic, .. } if !is_stage_end => {
                 pending.extend(keys.remove_entry(topic));
             }
-            // While no broker answers, the plan can't tell which settings a topic has.
+            // While no broker responds, the topic's current settings are unknown.
             TopicChange::Ensure(spec) => pending.extend(keys.remove_entry(&spec.name)),
             _ => {}
         }
@@ -120,10 +120,13 @@ fn has_new_topics(input: PlanInput<'_>) -> bool {
 }
 
 fn topic_changes(input: PlanInput<'_>) -> impl Iterator<Item = &TopicChange> {
-    input.resources.iter().filter_map(|one| match &one.change {
-        ServiceChange::Topic(change) => Some(change),
-        _ => None,
-    })
+    input
+        .resources
+        .iter()
+        .filter_map(|resource| match &resource.change {
+            ServiceChange::Topic(change) => Some(change),
+            _ => None,
+        })
 }
 
 /// Returns the topics that the inventory had when they were last deployed.

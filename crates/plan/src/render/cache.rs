@@ -26,7 +26,7 @@ impl<K, V> Default for LazyMap<K, V> {
 impl<K: Ord, V: Clone> LazyMap<K, V> {
     /// Returns a copy of the value for a key, and creates it on first use.
     ///
-    /// The map is not locked meanwhile, so two threads may both create it.
+    /// The map is not locked while `make` runs, so two threads may both create the value.
     pub(crate) fn get_or_make<E>(
         &self,
         key: K,
@@ -42,7 +42,7 @@ impl<K: Ord, V: Clone> LazyMap<K, V> {
     }
 }
 
-/// What the templates of all instances share. Each value is computed on first use.
+/// The values that the templates of all instances share. Each value is computed on first use.
 #[derive(Default)]
 pub struct RenderCache {
     pub(crate) numbers: OnceLock<BTreeMap<InstanceId, Option<u32>>>,
@@ -61,7 +61,7 @@ pub struct RenderCache {
     pub(crate) other_versions: LazyMap<RoleRef, Arc<OtherVersions>>,
 }
 
-/// What it takes to find the files that other versions of a service have left behind.
+/// The data needed to find the files that other versions of a service have left behind.
 pub(crate) struct OtherVersions {
     /// The templates of the paths that may differ.
     pub(crate) paths: Vec<String>,

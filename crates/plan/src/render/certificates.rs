@@ -1,4 +1,4 @@
-//! The certificates of instances: what they must say, and when they are renewed.
+//! The certificates of instances: their required attributes, and when they are renewed.
 //!
 //! Keys are never read back from hosts. A description of each certificate is written after it, and
 //! stands for it in comparisons and in the instance's fingerprint.
@@ -33,8 +33,8 @@ pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> Certificat
     }
 }
 
-/// Returns what the certificate of an instance on its host says; `None` if it or its description is
-/// missing or damaged.
+/// Returns the attributes of an instance's installed certificate; `None` if the certificate or its
+/// description is missing or damaged.
 #[must_use]
 pub(crate) fn installed_certificate(
     cluster: &Cluster,
@@ -52,8 +52,8 @@ pub(crate) fn installed_certificate(
 }
 
 impl RenderContext<'_> {
-    /// Returns the certificate that an instance should have: the installed one as long as that will
-    /// do.
+    /// Returns the certificate that an instance should have: the installed one, as long as it meets
+    /// the requirements.
     ///
     /// In the phase `plain` it has only the paths, so that old files can be removed. `None` if the
     /// role has no TLS, or security was never set.
@@ -86,8 +86,8 @@ impl RenderContext<'_> {
             .get(&member.id.host)
             .and_then(|facts| installed_certificate(self.cluster, member, facts));
 
-        // Names only grow: a rollback restores files that may use an earlier one, but not the
-        // certificate.
+        // Names are never dropped: a rollback restores files that may use an earlier name, but does
+        // not restore the certificate.
         names.extend(
             installed
                 .iter()
@@ -132,16 +132,17 @@ impl RenderContext<'_> {
         names
     }
 
-    /// Whether an installed certificate says all that a new one would, and is not due for renewal.
+    /// Whether an installed certificate has the issuer, lifetime and names that a new one would
+    /// have, and is not due for renewal.
     fn can_keep_certificate(&self, installed: &CertificateSpec, new: &CertificateSpec) -> bool {
-        // It is due after a third of its life, but not while a host is unreachable: no gate would
-        // allow a restart.
+        // Renewal is due after a third of the lifetime, but not while a host is unreachable: no
+        // gate would allow a restart.
         let has_all_hosts = self
             .cluster
             .hosts
             .keys()
             .all(|host| self.facts.contains_key(host));
-        let longest_age = if has_all_hosts {
+        let max_age = if has_all_hosts {
             installed.life / 3
         } else {
             installed.life
@@ -150,7 +151,7 @@ impl RenderContext<'_> {
         installed.issuer == new.issuer
             && installed.life == new.life
             && installed.names.is_superset(&new.names)
-            && new.issued_at.abs_diff(installed.issued_at) < longest_age
+            && new.issued_at.abs_diff(installed.issued_at) < max_age
     }
 
     /// Returns the files with the trusted authorities and with the certificate's description.

@@ -1,4 +1,4 @@
-//! The command line and the environment of an instance: its descriptor's, with the inventory's
+//! The command line and environment of an instance: those of its descriptor, plus the inventory's
 //! options.
 
 use indexmap::IndexMap;
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_behind_sdtds_own_and_before_the_class_path() {
+    fn user_jvm_options_go_between_defaults_and_class_path() {
         assert_eq!(
             command(&["-Da=2", "-Db"]),
             "java -Xmx1g -XX:+UseG1GC -Da=1 -Da=2 -Db -cp x Main -cp"
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_garbage_collector_takes_the_place_of_sdtds_own() {
+    fn user_garbage_collector_replaces_default() {
         assert_eq!(
             command(&["-XX:+UseZGC"]),
             "java -Xmx1g -Da=1 -XX:+UseZGC -cp x Main -cp"

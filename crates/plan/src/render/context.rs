@@ -1,5 +1,5 @@
-//! What templates are rendered from, and the view of an instance that probes, drivers and hooks
-//! get.
+//! The context from which templates are rendered, and the view of an instance that probes, drivers
+//! and hooks get.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use crate::placement::heaps::{HeapInput, HeapSize, HeapSizes};
 
 use super::cache::RenderCache;
 
-/// What the templates of all instances are rendered from, for one placement.
+/// The context from which the templates of all instances are rendered, for one placement.
 pub struct RenderContext<'a> {
     /// The cluster that the inventory describes.
     pub cluster: &'a Cluster,
@@ -43,7 +43,7 @@ pub struct RenderContext<'a> {
     pub shared: RenderCache,
 }
 
-/// What the catalog and the inventory say of one service.
+/// One service's entries in the catalog and in the inventory.
 #[derive(Clone, Copy)]
 pub(crate) struct ServiceContext<'a> {
     pub(crate) name: &'a ServiceName,
@@ -55,8 +55,8 @@ pub(crate) struct ServiceContext<'a> {
 impl<'a> ServiceContext<'a> {
     /// Returns an instance's ports in this security phase, by name.
     ///
-    /// The first instance on a host has the inventory's ports, or else the role's. Each further one
-    /// gets the next port.
+    /// The first instance on a host has the inventory's ports, or else the role's. Each further
+    /// instance on that host has the next higher port numbers.
     pub(crate) fn instance_ports(&self, id: &InstanceId, role: &RoleSpec) -> IndexMap<String, u16> {
         let mut ports = role.ports.clone();
         ports.retain(|name, _| role.has_port_in(name, self.phase));
@@ -75,8 +75,8 @@ impl<'a> ServiceContext<'a> {
 }
 
 impl<'a> RenderContext<'a> {
-    /// Creates a context that knows no packages, upgrades or reduced heaps. It is enough to learn
-    /// the addresses and paths of instances, but not the texts of their files.
+    /// Creates a context without packages, upgrades or reduced heaps. It is enough to compute the
+    /// addresses and paths of instances, but not the contents of their files.
     pub(crate) fn without_packages(
         cluster: &'a Cluster,
         catalog: &'a Catalog,
@@ -117,8 +117,8 @@ impl<'a> RenderContext<'a> {
             .is_some_and(|(role, service)| role.when.holds_with(&service.settings))
     }
 
-    /// Returns the user that runs a service on a host; `None` on a local host, where sdtd's own
-    /// does.
+    /// Returns the user that runs a service on a host; `None` on a local host, where services run
+    /// as the user that runs sdtd.
     #[must_use]
     pub fn system_user(&self, host: &Host, service: &ServiceName) -> Option<String> {
         if matches!(host.connection, HostConnection::Local { .. }) {
@@ -242,21 +242,22 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// Returns the given data folder, or `<given>/<unit>` if that existed before sdtd, as a mounted
-    /// disk does.
+    /// Returns the given data directory, or `<given>/<unit>` if the given directory existed before
+    /// sdtd, as the mount point of a disk does.
     fn data_folder(&self, id: &InstanceId, paths: &HostPaths, given: String) -> String {
         let inner = format!("{given}/{}", paths.unit_name(id));
         let Some(facts) = self.facts.get(&id.host) else {
             return given;
         };
         let is_foreign = !facts.owns_path(&given);
-        match is_foreign && (facts.has_path(&given) || facts.owns_path(&inner)) {
-            true => inner,
-            false => given,
+        if is_foreign && (facts.has_path(&given) || facts.owns_path(&inner)) {
+            inner
+        } else {
+            given
         }
     }
 
-    /// Returns the listed hosts that answered, in the inventory's order, with their paths and
+    /// Returns the listed hosts that responded, in the inventory's order, with their paths and
     /// facts.
     pub fn asked_hosts(&self) -> impl Iterator<Item = (&'a HostName, HostPaths, &'a HostFacts)> {
         let cluster = self.cluster;
@@ -264,7 +265,7 @@ impl<'a> RenderContext<'a> {
         hosts.map(move |(host, facts)| (&host.name, HostPaths::new(cluster, host), facts))
     }
 
-    /// Returns the listed hosts that answered, in the inventory's order, with their facts.
+    /// Returns the listed hosts that responded, in the inventory's order, with their facts.
     pub fn listed_hosts_with_facts(&self) -> Vec<(&'a Host, &'a HostFacts)> {
         self.cluster
             .listed_hosts()
@@ -317,8 +318,8 @@ impl<'a> RenderContext<'a> {
         placed.or_else(|| self.heap_input().usual_heap(id))
     }
 
-    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else
-    /// 1024.
+    /// Returns the memory of a host in MiB: the inventory's value, else the value in the host's
+    /// facts, else 1024.
     #[must_use]
     pub fn host_memory_mb(&self, host: &HostName) -> u64 {
         self.heap_input().host_memory_mb(host)
@@ -372,8 +373,8 @@ fn outside_endpoint(
     Some(host.outside.as_ref()?.endpoint_of_instance(*own_port, nth))
 }
 
-/// Returns the address on which services listen. Local hosts share one machine, so each has its
-/// own.
+/// Returns the address on which services listen. Local hosts share one machine, so each binds only
+/// its own address.
 pub(crate) fn bind_address(host: &Host) -> String {
     match &host.connection {
         HostConnection::Local { .. } => host.address.clone(),

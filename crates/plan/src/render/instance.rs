@@ -140,7 +140,7 @@ impl RenderContext<'_> {
         let text = service_context.folder.render_file(&spec.template, values)?;
         let mut mode = spec.mode.clone();
         if self.cluster.security.has_secret_in(&text) {
-            // A file with a secret in it gives nothing to the group and to others.
+            // A file that contains a secret gets no permissions for the group or for others.
             mode.replace_range(mode.len().saturating_sub(2).., "00");
         }
         Ok(Some(DesiredFile {
@@ -183,7 +183,7 @@ impl RenderContext<'_> {
     }
 
     /// Renders the script that starts Java with a class archive; `None` for other programs, and on
-    /// a local host, where nothing would end its background work together with the instance.
+    /// a local host, where nothing would kill the script's background work when the instance stops.
     fn render_java_launcher(
         &self,
         service_context: &ServiceContext<'_>,
@@ -209,7 +209,7 @@ impl RenderContext<'_> {
         }))
     }
 
-    /// Returns the script with which a unit notices a power cut; `None` for an instance without
+    /// Returns the script with which a unit detects a power cut; `None` for an instance without
     /// data, and on a local host, which has no units that start at boot.
     fn boot_tracker(&self, member: &InstanceView, data: &[String]) -> Option<DesiredFile> {
         let host = &self.cluster.hosts[&member.id.host];

@@ -1,6 +1,6 @@
-//! Renders the templates of the catalog into what each instance should have.
+//! Renders the catalog's templates into the desired state of each instance.
 //!
-//! It all starts from a `RenderContext` (`context.rs`), which is made for one placement.
+//! Rendering starts from a `RenderContext` (`context.rs`), which is made for one placement.
 //! `instance.rs` renders an instance with it, and the other files add one subject each.
 //!
 //! A plan renders every instance, and most templates list all members of a role. So what instances
@@ -8,7 +8,7 @@
 //! templates read are put together in `view/template_values.rs`.
 
 pub(crate) mod cache;
-pub mod certificates;
+pub(crate) mod certificates;
 mod command_line;
 pub(crate) mod context;
 mod instance;

@@ -16,7 +16,7 @@ use sdtd_plan_model::RoleRef;
 use super::cache::OtherVersions;
 use super::context::{RenderContext, ServiceContext};
 
-/// Stands before the name of a release value in a template.
+/// The prefix of a release value's name in a template.
 const RELEASE_PREFIX: &str = "release.";
 
 /// Returns the names of the release values (`release.NAME`) in the template of a path.
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_path_reads_of_a_version_is_found() {
+    fn version_values_used_by_path_template_are_detected() {
         let path = "{{ paths.config ~ '/x' if release.log == 'a' and release.moves_2 else '' }}";
         assert_eq!(
             release_values_in_path(path).collect::<Vec<_>>(),

@@ -1,15 +1,15 @@
-//! The addresses that hooks get of the other members of their role.
+//! The peer addresses that hooks get: those of the other members of an instance's role.
 
 use std::collections::BTreeMap;
 
 use sdtd_model::id::InstanceId;
 use sdtd_plan_model::RoleRef;
 
-/// The addresses of the members of each role, from which an instance's list of peers is cut.
-/// Each role has a single text, so that this costs little even with hundreds of members.
+/// The addresses of the members of each role, from which an instance's list of peers is sliced.
+/// Each role has a single string, so that this is cheap even with hundreds of members.
 #[derive(Debug, Default)]
 pub(crate) struct PeerAddresses {
-    /// The addresses of each role's members, each followed by a blank.
+    /// The addresses of each role's members, each followed by a space.
     by_role: BTreeMap<RoleRef, String>,
     /// The position of each instance's own address in the text of its role.
     positions: BTreeMap<InstanceId, usize>,
@@ -28,8 +28,8 @@ impl PeerAddresses {
         all
     }
 
-    /// Returns the addresses of the other members of an instance's role, separated by blanks.
-    /// A leaving instance is no member, and gets those of all members.
+    /// Returns the addresses of the other members of an instance's role, separated by spaces. A
+    /// leaving instance is not a member, and gets the addresses of all members.
     pub(crate) fn peers_of(&self, id: &InstanceId) -> String {
         let Some(all) = self.by_role.get(&RoleRef::of_instance(id)) else {
             return String::new();
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_own_address_is_left_out_once() {
+    fn own_address_is_excluded_only_once() {
         let id = |text: &str| text.parse::<InstanceId>().expect("an instance");
         let members = [
             ("db.node@a", "10.0.0.1"),

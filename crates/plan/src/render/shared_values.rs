@@ -27,7 +27,7 @@ impl RenderContext<'_> {
         numbers.get(id).copied().flatten()
     }
 
-    /// Returns the addresses of the other members of an instance's role, separated by blanks.
+    /// Returns the addresses of the other members of an instance's role, separated by spaces.
     pub(crate) fn peer_addresses(&self, id: &InstanceId) -> String {
         let addresses = self.shared.peer_addresses.get_or_init(|| {
             let members = self.placement.instances.iter().filter_map(|(id, _)| {
@@ -40,7 +40,7 @@ impl RenderContext<'_> {
     }
 
     /// Returns a hook variable for each role of a service, with its members as `address:port`,
-    /// separated by blanks.
+    /// separated by spaces.
     pub(crate) fn member_variables(
         &self,
         service_context: &ServiceContext<'_>,
@@ -87,7 +87,8 @@ impl RenderContext<'_> {
         members.cloned().unwrap_or_default()
     }
 
-    /// Returns the leaving members of those roles whose removal others must know of (`leaving`).
+    /// Returns the leaving members of the roles whose removals are announced to other roles
+    /// (`leaving`).
     pub(crate) fn leaving_members(
         &self,
         service_context: &ServiceContext<'_>,
@@ -155,8 +156,8 @@ impl RenderContext<'_> {
         values.collect()
     }
 
-    /// Returns all services by name, also the own one, as a service sees them on a host
-    /// (`services`).
+    /// Returns all services by name, including `seen_by` itself, as that service sees them on a
+    /// host (`services`).
     pub(crate) fn other_services(
         &self,
         seen_by: &Service,

@@ -1,5 +1,5 @@
-//! What the users of a host get: variables and paths in login shells, and starters for command-line
-//! tools.
+//! The shell environment for a host's users: variables and paths in login shells, and starter
+//! scripts for command-line tools.
 
 use std::collections::BTreeMap;
 
@@ -64,8 +64,8 @@ impl RenderContext<'_> {
     }
 
     /// Returns the cached scripts that start a package's command-line tools, by their path
-    /// `bin/<tool>`. They are the same on all hosts with the same root, and are rendered only once
-    /// for these.
+    /// `bin/<tool>`. The scripts are the same on all hosts with the same root, and are rendered
+    /// only once per root.
     ///
     /// # Errors
     /// When a template can't be rendered.
@@ -139,7 +139,8 @@ impl RenderContext<'_> {
             packages::package_link(self.catalog, service, paths).unwrap_or_default()
         };
         let service = self.cluster.services.get(name);
-        // Links, not trees: a tool must go on working when its Java is replaced.
+        // Refer to package links, not to their targets: a tool must keep working when its Java is
+        // replaced.
         let installed = self.cluster.services.keys().map(|other| {
             let stand_in = service.and_then(|service| service.stand_ins.get(other));
             let package = InstalledPackage {

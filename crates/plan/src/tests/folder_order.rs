@@ -1,4 +1,4 @@
-//! Each part of this crate uses only those above it in the table of `lib.rs`.
+//! Checks that each module of this crate uses only the modules above it in the table in `lib.rs`.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +35,7 @@ fn used_parts(file: &Path) -> Vec<String> {
 }
 
 #[test]
-fn each_part_uses_only_those_above_it() {
+fn modules_depend_only_on_earlier_layers() {
     let parts = parts_in_order();
     for path in list_folder(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src")) {
         let name = path.file_stem().unwrap().to_str().unwrap();
@@ -45,9 +45,10 @@ fn each_part_uses_only_those_above_it() {
         let position = parts.iter().position(|part| *part == name);
         let allowed = &parts[..=position.expect("the table in lib.rs has every part")];
 
-        let files = match path.is_dir() {
-            true => list_folder(&path),
-            false => vec![path.clone()],
+        let files = if path.is_dir() {
+            list_folder(&path)
+        } else {
+            vec![path.clone()]
         };
         for file in files {
             for used in used_parts(&file) {

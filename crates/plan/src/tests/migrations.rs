@@ -14,7 +14,8 @@ use crate::input::PlanInput;
 use crate::input::plan_options::PlanOptions;
 use crate::transitions::migrations::{MigrationPhase, migration_phases};
 
-/// A setting that goes from `old` to `new` by `both`, and waits there until it is finalized.
+/// A service with a setting that migrates from `old` to `new` via `half` and `both`, and stays at
+/// `both` until it is finalized.
 const DESCRIPTOR: &str = "
 title: A service with a setting that migrates
 versions: { '1.0': {} }
@@ -45,8 +46,8 @@ fn catalog() -> Catalog {
     Catalog::load(&[folder.path().to_owned()]).unwrap()
 }
 
-/// The values of `left.mode` and `right.mode` at the end of each part of a plan, and the values before the change. The
-/// inventory wants `new` for both, and the records name these values.
+/// Returns the values of `left.mode` and `right.mode` before and after each phase of a plan. The
+/// inventory wants `new` for both, and the records have the values in `recorded`.
 fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, String)> {
     let catalog = catalog();
     let text = "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { left: { nodes: 1 }, right: { nodes: 1 } }\n";
@@ -113,11 +114,11 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
         };
         format!("{} {}", value("left").unwrap(), value("right").unwrap())
     };
-    let part = |leg: MigrationPhase<'_>| {
-        let before = leg
+    let part = |phase: MigrationPhase<'_>| {
+        let before = phase
             .transition
-            .map(|passage| values(&passage.cluster_before));
-        (before.unwrap_or_default(), values(&leg.cluster))
+            .map(|transition| values(&transition.cluster_before));
+        (before.unwrap_or_default(), values(&phase.cluster))
     };
     parts.into_iter().map(part).collect()
 }
@@ -140,7 +141,7 @@ fn settings_migrate_one_after_the_other() {
 }
 
 #[test]
-fn a_setting_that_waits_to_be_finalized_stays_while_another_one_migrates_or_ends() {
+fn unfinalized_setting_is_unaffected_by_another_migration() {
     let second = planned_values(["both", "half"], &[]);
     assert_eq!(
         second,

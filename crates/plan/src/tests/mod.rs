@@ -3,4 +3,4 @@
 mod folder_order;
 mod migrations;
 mod output;
-mod setup;
+pub(crate) mod setup;

@@ -1,12 +1,14 @@
-//! Tests of what people read before and after a deployment, with services made up for them.
+//! Tests of the output before and after a deployment, with made-up services.
 
 use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
 use sdtd_inventory::{Cluster, load_inventory};
 use sdtd_model::id::InstanceId;
-use sdtd_plan_model::service_change::{MoveBatch, MovedPartition, ReplicaChange, ServiceChange};
-use sdtd_plan_model::{Batch, Plan, ResourceChange, Step, Wave};
+use sdtd_plan_model::{
+    Batch, MoveBatch, MovedPartition, Plan, ReplicaChange, ResourceChange, ServiceChange, Step,
+    Wave,
+};
 
 use crate::plan_of_facts;
 use crate::planner::assumed_facts;
@@ -57,9 +59,9 @@ fn list_addresses(services: &str) -> Vec<String> {
     let (cluster, catalog, plan) = plan_first_deploy(services);
     let addresses = client_addresses(&cluster, &catalog, &plan.view).into_iter();
     addresses
-        .map(|one| {
-            let kind = if one.is_page { "page" } else { "clients" };
-            format!("{kind} {}: {}", one.name, one.address)
+        .map(|entry| {
+            let kind = if entry.is_page { "page" } else { "clients" };
+            format!("{kind} {}: {}", entry.name, entry.address)
         })
         .collect()
 }
@@ -107,7 +109,7 @@ fn clients_of_a_load_balancer_use_its_first_endpoint() {
 }
 
 #[test]
-fn the_overview_adds_up_what_is_copied() {
+fn overview_sums_bytes_to_copy() {
     let (_, _, mut plan) = plan_first_deploy("db: {}");
     let package = |name: &str, mebibytes: u64| Step::Package {
         name: name.to_owned(),

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use sdtd_catalog::Catalog;
 use sdtd_inventory::{Cluster, load_inventory};
 
-/// Loads an inventory's text with the built-in catalog and one more service, whose `service.yaml` is `descriptor`.
-/// Relative paths in the inventory begin at the service's temporary folder, which is removed on return.
-pub(super) fn load_with_service(
+/// Loads an inventory's text with the built-in catalog and one more service, whose `service.yaml`
+/// is `descriptor`. Relative paths in the inventory are resolved against the service's temporary
+/// directory, which is removed on return.
+pub(crate) fn load_with_service(
     inventory: &str,
     service_name: &str,
     descriptor: &str,

@@ -83,17 +83,18 @@ impl ChangedAddress {
     }
 }
 
-/// Returns the error that a role has no leader, since its voters use each other's old addresses.
-/// These are names, or addresses that the hosts still have: else the cluster counts as relocated.
+/// Returns the error that a role has no leader because its voters use each other's old addresses.
+/// The old addresses are DNS names, or IP addresses that the hosts still have: otherwise the
+/// cluster counts as relocated.
 #[must_use]
 pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Problem {
     let moved: Vec<String> = changed
         .iter()
-        .map(|one| {
+        .map(|change| {
             format!(
                 "{} (now {})",
-                address_part(&one.old),
-                address_part(&one.new)
+                address_part(&change.old),
+                address_part(&change.new)
             )
         })
         .collect();

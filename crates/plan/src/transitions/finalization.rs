@@ -49,11 +49,12 @@ pub(crate) fn finalization_spec<'a>(
     folder.descriptor.finalization_with(&service.settings)
 }
 
-/// Returns the services whose version is not finalized after the plan, each with the last one that
-/// is.
+/// Returns the services whose version is not finalized after the plan, each with its last finalized
+/// version.
 ///
-/// A version counts as finalized if any host has recorded that: it is only written once all members
-/// run it. So do the other patches of its line, which have the same protocols and formats.
+/// A version counts as finalized if any host has recorded that, since this is only written once all
+/// members run the version. The other patches of its release line count as finalized too, since
+/// they have the same protocols and formats.
 #[must_use]
 pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, String> {
     let mut finalized_versions = BTreeMap::new();
@@ -67,12 +68,12 @@ pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, Str
         let known = recorded_versions(input, name);
         if known
             .iter()
-            .any(|one| is_same_line(one.finalized, &service.version))
+            .any(|recorded| is_same_line(recorded.finalized, &service.version))
         {
             continue;
         }
 
-        let first = known.first().map(|one| one.finalized.to_owned());
+        let first = known.first().map(|recorded| recorded.finalized.to_owned());
         finalized_versions.extend(first.map(|version| (name.clone(), version)));
     }
     finalized_versions

@@ -18,8 +18,9 @@ use super::secret_settings::{fixed_secret_entries, secret_settings};
 
 /// Returns a copy of the cluster with its IDs and secrets filled in.
 ///
-/// Of an ID, a recorded value comes first, then that of the inventory. Else a new one is derived
-/// from `seed`, which is unique to the cluster. `secret_settings.rs` has the rules for secrets.
+/// For an ID, a recorded value takes precedence over the inventory's. Without either, a new ID is
+/// derived from `seed`, which is unique to the cluster. `secret_settings.rs` has the rules for
+/// secrets.
 #[must_use]
 pub(crate) fn with_generated_values(
     cluster: &Cluster,
@@ -98,8 +99,8 @@ fn applicable_settings<'a>(
 
 /// Returns a fixed setting's recorded value.
 ///
-/// Hosts may differ after an interrupted first deploy. Then those win that have initialized one of
-/// `units` with their value, and else the majority.
+/// Records may differ after an interrupted first deploy. Then a value with which a host has
+/// initialized one of `units` wins, and otherwise the most common value.
 fn recorded_value(
     facts: &BTreeMap<HostName, HostFacts>,
     units: &[String],
@@ -156,7 +157,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::setup_tests::load_with_service;
+    use crate::tests::setup::load_with_service;
     use sdtd_facts::{HostRecord, RECORD_FORMAT};
     use sdtd_model::id::CpuArchitecture;
 
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_was_used_counts_more_than_one_that_many_recorded() {
+    fn used_value_wins_over_majority() {
         let units = ["log-broker".to_owned()];
         let all = [
             host("a", "old", false),
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_of_a_service_whose_name_begins_alike_are_not_its_own() {
+    fn markers_of_units_with_similar_names_are_ignored() {
         let units = ["log-broker".to_owned()];
         let has_used = |unit: &str| {
             let mut facts = HostFacts::bare("a", CpuArchitecture::X86_64, 1024);
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_was_used_also_wins_in_a_cluster_with_a_prefix() {
+    fn used_value_wins_in_prefixed_cluster() {
         let descriptor = "{ title: Log, versions: { '1': {} }, \
             settings: { id: { type: uuid, help: its ID, fixed: true } }, \
             roles: { broker: { count: everywhere, run: { command: [/bin/log] } } } }";

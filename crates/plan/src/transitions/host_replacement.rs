@@ -1,8 +1,8 @@
 //! Replaced hosts: another host takes over the instances of a dead one, with their numbers.
 //!
-//! A dead host can't hand anything over, so its instances are not moved. Everywhere in the hosts'
-//! records they get the name of the new host, and there they are found to have lost their data.
-//! From then on the plan is the same as for a host with a new disk.
+//! A dead host can't hand anything over, so its instances are not moved. They get the new host's
+//! name everywhere in the records, and are then detected as having lost their data. From then on
+//! the plan is the same as for a host with a new disk.
 //!
 //! Hosts record which host replaced which. So an interrupted replacement can continue, and a
 //! replaced host that comes back with its old data does not run the same instances again.
@@ -25,8 +25,8 @@ use crate::input::PlanInput;
 use crate::placement::Placement;
 
 /// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is
-/// back as a new machine. A host counts as new if the inventory lists it again, it answers, and it
-/// has nothing that its replacement runs.
+/// back as a new machine. A host counts as new if the inventory lists it again, it responds, and it
+/// has no instance that its replacement runs.
 pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
     for (host, by) in recorded_replacements(facts) {
         let successor = HostReplacement {
@@ -151,7 +151,7 @@ pub(crate) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) 
         problems.push(Problem::new(ErrorCode::OneChangeAtATime, cause).with_help(help));
     }
 
-    // A replacement that was not found empty has somebody else's data, unless an earlier run began.
+    // Data on a replacement host are foreign, unless an earlier run began to restore them.
     let begun: BTreeSet<InstanceId> = role_moves::interrupted_moves(cluster, facts)
         .into_values()
         .flat_map(|begun| begun.instances_to_reinitialize)
@@ -247,8 +247,8 @@ fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
 /// Returns the replacements to record, from old host to new, and adds to `hosts` how the old hosts
 /// are reached.
 ///
-/// They are kept as long as a replaced host may come back with old data. The record at the end of a
-/// stage no longer has those whose old host is clean.
+/// Replacements are kept as long as a replaced host may come back with old data. The record at the
+/// end of a stage omits the replacements whose old host has been cleaned.
 pub(crate) fn replacements_to_record(
     input: PlanInput<'_>,
     hosts: &mut BTreeMap<HostName, HostAccess>,
@@ -319,7 +319,8 @@ mod tests {
 
     use super::*;
 
-    /// A cluster in which each of these has the place of the one before it.
+    /// Builds a cluster with replacements, given as pairs of the old host and the host that
+    /// replaced it.
     fn cluster(pairs: &[(&str, &str)]) -> Cluster {
         let host = |name: &str| name.parse::<HostName>().unwrap();
         let successor = |(old, by): &(&str, &str)| {
@@ -345,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_is_where_the_last_one_is_that_took_its_place() {
+    fn instance_follows_chain_of_replacements() {
         let after = |pairs: &[(&str, &str)], id: &str| {
             let id: InstanceId = id.parse().unwrap();
             current_instance(&cluster(pairs), &id).to_string()
@@ -354,12 +355,12 @@ mod tests {
         assert_eq!(after(&[("a", "b")], "db.node@a"), "db.node@b");
         assert_eq!(after(&[("a", "b")], "db.node@c"), "db.node@c");
         assert_eq!(after(&[("a", "b"), ("b", "c")], "db.node@a"), "db.node@c");
-        // A circle ends somewhere: there is none in what sdtd writes.
+        // A cycle must terminate, although sdtd never writes one.
         after(&[("a", "b"), ("b", "a")], "db.node@a");
     }
 
     #[test]
-    fn a_line_of_what_held_data_keeps_its_folder() {
+    fn data_list_line_gets_new_host_and_keeps_directory() {
         let cluster = cluster(&[("a", "b")]);
         assert_eq!(
             line_with_current_instance(&cluster, "db.node@a /x y"),
@@ -376,12 +377,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_known_of_a_host_that_no_record_names() {
+    fn replacing_unrecorded_host_is_refused() {
         let none = Facts::new();
         assert!(unknown_host_refusal(&cluster(&[]), &none).is_none());
         let why = unknown_host_refusal(&cluster(&[("a", "b")]), &none).expect("nothing is known");
         assert!(why.cause.contains("no recorded instances on a"), "{why:?}");
-        // The records forget one that is clean, and the run that took its place plans once more.
+        // The records drop a cleaned host, and the run that replaced it then plans once more.
         let mut clean = cluster(&[("a", "b")]);
         clean
             .replaced

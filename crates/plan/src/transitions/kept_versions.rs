@@ -1,6 +1,6 @@
 //! A running cluster keeps its versions until the inventory names others.
 //!
-//! The default of a service is for new clusters only, since it changes with sdtd itself.
+//! A service's default version applies to new clusters only, since it changes with sdtd itself.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,8 @@ use crate::hosts::current_instances::valid_records;
 use crate::input::PlanInput;
 
 /// Gives each service the version in the hosts' records, as far as the inventory leaves that open.
-/// Returns whether a version changed; the facts may then lack the files of that version.
-pub(crate) fn keep_recorded_versions(
-    cluster: &mut Cluster,
-    catalog: &Catalog,
-    facts: &Facts,
-) -> bool {
+/// If a version changes, the facts may lack the files of that version.
+pub(crate) fn keep_recorded_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) {
     let mut versions = BTreeMap::new();
     for (name, folder) in catalog.folders_of(cluster.services.keys()) {
         let service = &cluster.services[name];
@@ -45,7 +41,8 @@ pub(crate) fn keep_recorded_versions(
             );
         }
 
-        // A part of another service's release follows that service, whatever its own record says.
+        // A service that ships in another service's release gets that service's version, whatever
+        // its own record says.
         for need in &folder.descriptor.needs {
             if need.has_same_version() {
                 versions.insert(need.service().clone(), version.clone());
@@ -54,18 +51,15 @@ pub(crate) fn keep_recorded_versions(
         versions.entry(name.clone()).or_insert(version);
     }
 
-    let mut has_changed = false;
     for (name, version) in versions {
         if let Some(service) = cluster.services.get_mut(&name) {
-            has_changed |= service.version != version;
             service.version = version;
         }
     }
-    has_changed
 }
 
-/// Returns the version of a service that most records have, or the newest of several such.
-/// Records differ if a host missed a change, which is only made with a majority of the hosts.
+/// Returns the version of a service that most records have; in a tie, the newest. Records differ if
+/// a host missed a change, and a change is only made with a majority of the hosts.
 fn most_recorded_version<'a>(
     cluster: &'a Cluster,
     facts: &'a Facts,
@@ -83,8 +77,8 @@ fn most_recorded_version<'a>(
     most.map(|(version, _)| version)
 }
 
-/// Refuses what a kept version can't do: security, or serving a service that needs a newer one.
-/// The inventory's own checks of this have seen only the default versions.
+/// Refuses a kept version that is too old for security, or for a service that depends on it.
+/// Validation of the inventory has checked only the default versions.
 pub(crate) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     if valid_records(input.cluster, input.facts).next().is_none() {
         return Vec::new();
@@ -105,15 +99,15 @@ pub(crate) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
         }
 
         let spec = folder.descriptor.version_spec(version);
-        for (need, least) in spec.into_iter().flat_map(|spec| &spec.requires) {
+        for (need, min_version) in spec.into_iter().flat_map(|spec| &spec.requires) {
             if let Some(needed) = services.get(need)
-                && is_older_version(&needed.version, least)
+                && is_older_version(&needed.version, min_version)
             {
                 let cause = format!(
-                    "{name} {version} needs {need} {least} or later, but the cluster has {}",
+                    "{name} {version} needs {need} {min_version} or later, but the cluster has {}",
                     needed.version
                 );
-                let help = format!("write `{need}: {{ version: {least} }}` under `services`");
+                let help = format!("write `{need}: {{ version: {min_version} }}` under `services`");
                 refused.push(Problem::new(ErrorCode::InvalidVersion, cause).with_help(help));
             }
         }

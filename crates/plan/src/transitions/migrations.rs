@@ -34,7 +34,7 @@ pub struct MigrationPhase<'a> {
     pub transition: Option<SettingTransition>,
 }
 
-/// A setting that is being migrated, with its recorded value and the one at which this plan ends.
+/// A setting that is being migrated, with its recorded value and the value at which this plan ends.
 struct SettingInMigration<'a> {
     service: &'a Service,
     setting: &'a str,
@@ -55,8 +55,8 @@ pub(crate) fn earlier_value_key(key: &str) -> String {
 
 /// Returns a setting's recorded value, and its previous one during a phase; `None` without records.
 ///
-/// If hosts differ, a record that knows of a phase wins, then a value that the migration does not
-/// pass through, then the earliest one.
+/// If records differ, a record with a phase in progress wins, then a value that the migration does
+/// not pass through, then the earliest value.
 fn recorded_migration_state(
     facts: &BTreeMap<HostName, HostFacts>,
     key: &str,
@@ -89,7 +89,7 @@ fn desired_value<'a>(service: &'a Service, setting: &str) -> &'a str {
     value.unwrap_or_default()
 }
 
-/// Returns the settings whose migration has to begin, go on or be finalized.
+/// Returns the settings whose migration has to start, continue or be finalized.
 fn settings_in_migration<'a>(
     cluster: &'a Cluster,
     catalog: &'a Catalog,
@@ -140,8 +140,8 @@ impl SettingInMigration<'_> {
         let forward = position_of(self.goal) >= position_of(&self.at);
 
         // An interrupted forward phase is not completed before going back: the user may want to
-        // avoid it. An interrupted backward phase must be completed: some members may still be
-        // further along.
+        // avoid it. An interrupted backward phase must be completed: some members may still have
+        // the later value.
         let again = match &self.from {
             Some(from) => forward || position_of(from) > position_of(&self.at),
             None => self.at == self.goal,
@@ -167,10 +167,11 @@ impl SettingInMigration<'_> {
         let mut transitions = Vec::new();
         let mut before = self.at.clone();
         for value in self.remaining_values() {
-            // The recorded value comes again if its phase was interrupted.
-            let from = match value == self.at {
-                true => self.from.clone(),
-                false => Some(before),
+            // The recorded value is repeated if its phase was interrupted.
+            let from = if value == self.at {
+                self.from.clone()
+            } else {
+                Some(before)
             };
             before = value.clone();
             transitions.push((from, value));
@@ -183,7 +184,8 @@ fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
     let to_finalize = &input.options.migrations_to_finalize;
     let mut all = settings_in_migration(input.cluster, input.catalog, input.facts, to_finalize);
 
-    // Further phases need all members, so a repair comes first. It only completes the present one.
+    // Further phases need all members, so a repair comes first. The plan of a repair only completes
+    // the current phase.
     if !input.options.instances_to_reinitialize.is_empty() {
         for migrating in &mut all {
             let mut values = migrating.migration.values();
@@ -218,10 +220,11 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
             let transition = from.map(|from| SettingTransition {
                 service: migrating.service.name.clone(),
                 key: setting_key(&migrating.service.name, migrating.setting),
-                // The way back has no gates.
-                gate: match migration.position_of(&from) < migration.position_of(&value) {
-                    true => migration.gate_for(&value).to_vec(),
-                    false => Vec::new(),
+                // Undoing a migration has no gates.
+                gate: if migration.position_of(&from) < migration.position_of(&value) {
+                    migration.gate_for(&value).to_vec()
+                } else {
+                    Vec::new()
                 },
                 undo: migration.undo.clone(),
                 cluster_before: cluster_with_value(&now, catalog, facts, migrating, &from),
@@ -244,7 +247,8 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
     phases
 }
 
-/// Returns a cluster for each value of a setting in migration. Hosts must report facts for all.
+/// Returns a variant of the cluster for each value of a setting in migration. Hosts must report
+/// facts for all variants.
 #[must_use]
 pub fn clusters_to_ask_about(
     cluster: &Cluster,
@@ -302,7 +306,7 @@ fn cluster_with_value(
     wanted.needs = descriptor.dependencies_with(&wanted.settings);
     wanted.needs.extend(wanted.stand_ins.values().cloned());
 
-    // Neither are the roles that only exist with it.
+    // Roles that only exist with this value are no longer in the inventory either.
     let with = wanted.settings.clone();
     for (role, _) in descriptor.roles_with(&with) {
         if !wanted.roles.contains_key(role) {
@@ -348,7 +352,7 @@ pub fn values_to_discover<'a>(
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Vec<(&'a ServiceName, &'a String, &'a SettingSpec)> {
     let migrating = settings_in_migration(cluster, catalog, facts, &BTreeSet::new());
-    let mut services: Vec<_> = migrating.iter().map(|one| one.service).collect();
+    let mut services: Vec<_> = migrating.iter().map(|setting| setting.service).collect();
     // Without any record, only a service that has had data knows its values.
     if are_all_records_damaged(facts) {
         let data = InitializedData::from_hosts(cluster, facts);
@@ -378,7 +382,8 @@ pub fn values_to_discover<'a>(
     all
 }
 
-/// Returns what forbids the wanted migrations now, including a request to finalize one too early.
+/// Returns the problems that forbid the wanted migrations, including a request to finalize too
+/// early.
 #[must_use]
 pub(crate) fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let mut refused = Vec::new();
@@ -419,9 +424,10 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     let name = &migrating.service.name;
     let migration = migrating.migration;
     let mut all = Vec::new();
-    let end = match migrating.goal == migration.from {
-        true => &migration.from,
-        false => &migration.to,
+    let end = if migrating.goal == migration.from {
+        &migration.from
+    } else {
+        &migration.to
     };
     let SettingInMigration { setting, at, .. } = migrating;
     let what = format!("{name} can't change from `{setting}: {at}` to `{end}`");
@@ -524,7 +530,7 @@ pub(crate) fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
 #[must_use]
 pub fn postponed_migration_note(input: PlanInput<'_>) -> Option<Problem> {
     let all = settings_of_plan(input);
-    let migrating = all.iter().find(|one| one.at != one.goal)?;
+    let migrating = all.iter().find(|setting| setting.at != setting.goal)?;
     let key = setting_key(&migrating.service.name, migrating.setting);
     Some(interrupted_migration_note(
         &key,

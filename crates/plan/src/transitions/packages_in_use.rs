@@ -3,9 +3,9 @@
 //! One version of a service can come from several sources, which give different files.
 //!
 //! 1. A host keeps an intact package of the wanted version (`packages/mod.rs`).
-//! 2. For a host that lacks it, the package of the other hosts is searched first. Its folder in
-//!    their stores is named after its SHA-256, so nothing else has to be recorded.
-//! 3. If the host gets another one after all, the plan says so.
+//! 2. For a host that lacks the package, the one that the other hosts run is searched for first.
+//!    Its directory in their stores is named after its SHA-256, so nothing else has to be recorded.
+//! 3. If the host gets a different package after all, the plan warns of that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +24,8 @@ use crate::packages::{
 };
 use crate::placement::Placement;
 
-/// Returns the twelve digits of each package of a service that hosts run, and that would also do
-/// for the hosts of `request`.
+/// Returns the twelve-digit hash prefix of each package of a service that hosts run, and that is
+/// also suitable for the hosts of `request`.
 #[must_use]
 pub fn hashes_in_use(
     input: PlanInput<'_>,
@@ -34,11 +34,12 @@ pub fn hashes_in_use(
 ) -> Vec<String> {
     let homes = linked_homes(input, service, request);
     let hashes = homes.values().filter_map(|home| hash_of(home, service));
-    Vec::from_iter(hashes.map(str::to_owned).collect::<BTreeSet<_>>())
+    let hashes: BTreeSet<_> = hashes.map(str::to_owned).collect();
+    hashes.into_iter().collect()
 }
 
-/// Removes the sources of a request that lack something for another service of the cluster.
-/// Returns what they lack, for people; `None` if all are complete.
+/// Removes the sources of a request that lack something that another service of the cluster needs.
+/// Returns a description of what they lack; `None` if all are complete.
 pub fn remove_incomplete_sources(
     request: &mut PackageRequest,
     cluster: &Cluster,
@@ -47,7 +48,7 @@ pub fn remove_incomplete_sources(
     request.remove_incomplete_sources(&services)
 }
 
-/// Returns the hosts that need a service's package and lack it, each with what it would get.
+/// Returns the hosts that need a service's package and lack it, each with the package it would get.
 #[must_use]
 pub fn hosts_lacking<'a>(
     input: PlanInput<'a>,
@@ -65,7 +66,7 @@ pub fn hosts_lacking<'a>(
             continue;
         };
         let paths = &HostPaths::new(input.cluster, host);
-        let target = PackageHost { name, paths, facts };
+        let target = PackageHost { paths, facts };
         let package = package_for_host(input.catalog, service, target, input.packages);
         hosts.extend(
             package
@@ -106,11 +107,8 @@ pub fn different_package_warnings(input: PlanInput<'_>, placement: &Placement) -
             }
         }
         if !getting.is_empty() {
-            warnings.push(different_package(
-                service,
-                &getting,
-                &Vec::from_iter(keeping),
-            ));
+            let keeping: Vec<_> = keeping.into_iter().collect();
+            warnings.push(different_package(service, &getting, &keeping));
         }
     }
     warnings
@@ -130,14 +128,15 @@ fn different_package(service: &Service, getting: &[&str], keeping: &[&str]) -> P
     )
 }
 
-/// Returns the folder from which each host runs the wanted version of a service, for those hosts
-/// whose package would also do for the hosts of `request`.
+/// Returns the directory from which each host runs the wanted version of a service, for the hosts
+/// whose package is also suitable for the hosts of `request`.
 fn linked_homes<'a>(
     input: PlanInput<'a>,
     service: &Service,
     request: &PackageRequest,
 ) -> BTreeMap<&'a HostName, String> {
-    // These are chosen by their content, so they are the same on all hosts after a deploy.
+    // User-supplied files and wheels are chosen by their content, so they are the same on all hosts
+    // after a deploy.
     if service.package.is_some() || uses_wheels(input.catalog, service) {
         return BTreeMap::new();
     }
@@ -169,7 +168,7 @@ fn linked_home(
     is_wanted.then(|| home.clone())
 }
 
-/// Returns the digits in a folder's name `<service>-<version>-<hash>`; `None` for a package of
+/// Returns the hash in a directory's name `<service>-<version>-<hash>`; `None` for a package of
 /// another version, or of the distribution.
 fn hash_of<'a>(home: &'a str, service: &Service) -> Option<&'a str> {
     let tree = home.rsplit('/').next()?;

@@ -1,4 +1,4 @@
-//! A cluster that was carried to another network.
+//! Relocation: a cluster that has moved to another network.
 //!
 //! Members that have all lost their addresses can't be changed one by one: no gate would ever open.
 //! So the plan of a relocated cluster differs from others:
@@ -42,7 +42,11 @@ pub fn is_relocated(input: PlanInput<'_>) -> bool {
     }
 
     let mut hosts_by_role: BTreeMap<RoleRef, Vec<&HostName>> = BTreeMap::new();
-    for id in input.records().take(1).flat_map(|one| one.placement.keys()) {
+    for id in input
+        .records()
+        .take(1)
+        .flat_map(|record| record.placement.keys())
+    {
         let hosts = hosts_by_role.entry(RoleRef::of_instance(id)).or_default();
         hosts.push(&id.host);
     }
@@ -59,7 +63,8 @@ pub fn is_relocated(input: PlanInput<'_>) -> bool {
     })
 }
 
-/// Returns the SSH hosts for which a record has another address than the inventory, with that one.
+/// Returns the SSH hosts whose recorded address differs from the inventory's, with the recorded
+/// address.
 fn earlier_addresses(input: PlanInput<'_>) -> impl Iterator<Item = (&Host, &str)> {
     let recorded = input.records().flat_map(|record| record.hosts.iter());
     recorded.filter_map(move |(name, access)| {
@@ -69,8 +74,8 @@ fn earlier_addresses(input: PlanInput<'_>) -> impl Iterator<Item = (&Host, &str)
     })
 }
 
-/// Returns the DNS names that have left the inventory. The hosts must be asked whether they still
-/// know them.
+/// Returns the DNS names that have left the inventory. The hosts must be queried whether they still
+/// resolve these names.
 #[must_use]
 pub fn earlier_names(input: PlanInput<'_>) -> BTreeSet<String> {
     earlier_addresses(input)
@@ -79,9 +84,10 @@ pub fn earlier_names(input: PlanInput<'_>) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns the hosts to which the address in a record no longer leads, with that address.
+/// Returns the hosts that are no longer reachable at their recorded address, with that address.
 ///
-/// A host that just has another name in the inventory is not among them: its old address works.
+/// A host that the inventory merely addresses by another name is not included: its old address
+/// works.
 pub(crate) fn lost_addresses(input: PlanInput<'_>) -> BTreeMap<&HostName, &str> {
     earlier_addresses(input)
         .filter(|(host, old)| input.facts.contains_key(&host.name) && !leads_to(input, old, host))
@@ -103,11 +109,12 @@ fn leads_to(input: PlanInput<'_>, address: &str, host: &Host) -> bool {
 }
 
 fn has_ip_address(input: PlanInput<'_>, host: &Host, address: &str) -> bool {
-    // Behind NAT a host never has its address itself, but the inventory's may still stand for it.
+    // Behind NAT, a host's interfaces never have its address, but the inventory's address may still
+    // resolve to it.
     let mut resolved = input
         .facts
         .values()
-        .filter_map(|one| one.resolves.get(&host.address));
+        .filter_map(|facts| facts.resolves.get(&host.address));
     if address == host.address || resolved.any(|found| found == address) {
         return true;
     }
@@ -116,7 +123,8 @@ fn has_ip_address(input: PlanInput<'_>, host: &Host, address: &str) -> bool {
     own.is_empty() || address.parse().ok().is_none_or(|old| own.contains(&old))
 }
 
-/// Says that a deploy has to give the services new addresses; `None` if they have the right ones.
+/// Returns a note that a deploy must give the services new addresses; `None` if they are up to
+/// date.
 #[must_use]
 pub fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
     let cause = "hosts have new addresses, which the services do not know yet";
@@ -125,7 +133,7 @@ pub fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
     (is_relocated(input) || !lost_addresses(input).is_empty()).then_some(note)
 }
 
-/// Says why a plan stops the whole cluster.
+/// Returns the warning that explains why a plan stops the whole cluster.
 #[must_use]
 pub fn relocation_warning(input: PlanInput<'_>) -> Problem {
     let mut lines = Vec::new();
@@ -139,7 +147,7 @@ pub fn relocation_warning(input: PlanInput<'_>) -> Problem {
         .with_help("all data are kept; afterwards, give your clients the new addresses")
 }
 
-/// Refuses to change the members of a relocated cluster: that needs services that answer.
+/// Refuses to change the members of a relocated cluster, since that needs responsive services.
 #[must_use]
 pub fn relocation_refusal(input: PlanInput<'_>, placement: &Placement) -> Option<Problem> {
     let changes_members = !placement.resized.is_empty()

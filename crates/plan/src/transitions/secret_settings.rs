@@ -1,11 +1,11 @@
 //! Settings of the type `secret`, such as passwords: where their values come from, and how hosts
 //! keep them.
 //!
-//! 1. The inventory's value counts. Without one, it is the value that most hosts keep, or else a
-//!    generated one.
-//! 2. The hosts of a service keep its secrets, in a file that only root can read. It is written
-//!    before anything uses them. Further hosts make up a majority, so that a run finds each secret
-//!    whichever minority is off.
+//! 1. The inventory's value takes precedence. Without one, the value that most hosts store is used,
+//!    or else a generated one.
+//! 2. The hosts of a service store its secrets, in a file that only root can read. The file is
+//!    written before anything uses the secrets. Further hosts are added to reach a majority, so
+//!    that a run finds each secret whichever minority is unreachable.
 //! 3. The file also keeps the last few values, so that a rollback can restore them, and its plan
 //!    masks them.
 //! 4. A fixed secret never changes. Records say that it exists, so that a lost one is not generated
@@ -33,8 +33,8 @@ use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 use crate::placement::Placement;
 
-/// How many values of a secret a host keeps, the present one included.
-const KEPT_VALUES: usize = 4;
+/// The maximum number of values of a secret that a host keeps, including the current value.
+const MAX_KEPT_VALUES: usize = 4;
 
 /// The definition of the settings in which an engine keeps the secrets of its jobs.
 static JOB_SECRET: LazyLock<SettingSpec> =
@@ -50,7 +50,7 @@ pub struct SecretSetting<'a> {
     pub service: &'a ServiceName,
     /// The setting's name.
     pub name: String,
-    /// Its definition in the descriptor.
+    /// The setting's definition in the descriptor.
     pub spec: &'a SettingSpec,
     value: Option<&'a str>,
 }
@@ -160,8 +160,8 @@ pub fn secret_settings<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<Se
 
 /// Returns a digest of a job's secrets, whose values `value_of` gives; empty if it has none.
 ///
-/// Anybody can read it in the job's record. The engine's own secrets are its salt, so that it is of
-/// no use for guessing a weak password.
+/// Anybody can read the digest in the job's record. It is salted with the engine's own secrets, so
+/// that it can't be used to guess a weak password.
 pub(crate) fn job_secrets_digest(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -213,7 +213,8 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
         values.push(secret.effective_value(input.cluster, input.facts, input.seed));
     }
     for service in input.cluster.services.values() {
-        // Any variable counts as a secret there, and a short value may be an ordinary word.
+        // All connector variables count as secrets, but short values are not masked: they may be
+        // ordinary words.
         let secrets = service.connector_secrets.values();
         values.extend(secrets.filter(|value| value.len() >= 12).cloned());
     }
@@ -222,8 +223,8 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
     values
 }
 
-/// Returns a host's `secrets.json` with the present value of each secret first; `None` without
-/// secrets. Those that the host lacks are only added if `is_added` selects them.
+/// Returns a host's `secrets.json` with the current value of each secret first; `None` without
+/// secrets. A secret that the host lacks is added only if `is_added` selects it.
 pub(crate) fn secrets_file_text(
     secrets: &[SecretSetting<'_>],
     paths: &HostPaths,
@@ -244,7 +245,7 @@ pub(crate) fn secrets_file_text(
         let values = stored.entry(key).or_default();
         values.retain(|earlier| earlier != value);
         values.insert(0, value.to_owned());
-        values.truncate(KEPT_VALUES);
+        values.truncate(MAX_KEPT_VALUES);
     }
     (!stored.is_empty()).then(|| serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
@@ -279,7 +280,8 @@ pub(crate) fn restore_secret_values<'a>(
     }
 }
 
-/// Returns the record entries which say that fixed secrets exist. They don't have their values.
+/// Returns the record entries which say that fixed secrets exist. The entries hold no secret
+/// values.
 pub(crate) fn fixed_secret_entries(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -323,10 +325,11 @@ pub(crate) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     problems
 }
 
-/// Refuses to give a service of a closed cluster its first login while services that need it run.
+/// Refuses to enable authentication for a service of a closed cluster while services that depend on
+/// it run.
 ///
-/// That happens if an earlier version of sdtd has closed the cluster. They would be refused until
-/// their own turn in the roll, and some drop what is refused.
+/// That happens if an earlier version of sdtd has closed the cluster. The dependent services would
+/// be rejected until their own rolling restart, and some of them drop rejected requests.
 pub(crate) fn new_login_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let mut problems = Vec::new();
     for secret in secret_settings(input.cluster, input.catalog) {
@@ -352,7 +355,7 @@ pub(crate) fn new_login_refusals(input: PlanInput<'_>) -> Vec<Problem> {
                 .cluster
                 .services
                 .get(&id.service)
-                .is_some_and(|one| one.needs.contains(service));
+                .is_some_and(|client| client.needs.contains(service));
             let host = input
                 .cluster
                 .hosts

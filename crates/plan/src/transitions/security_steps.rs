@@ -1,10 +1,10 @@
 //! The security states through which a plan leads a cluster. See `docs/design/security.md`.
 //!
-//! 1. Each step changes one thing by one: the phase, the trusted authorities, or the issuer.
+//! 1. Each step advances exactly one of these: the phase, the trusted authorities, or the issuer.
 //! 2. All hosts record a step before any instance gets it, and all instances have it before the
 //!    next one.
-//! 3. An interrupted step is completed first. One between two phases can also be taken back.
-//! 4. A step that locks out programs needs a [`SecurityAction`]; once it has begun, any deploy
+//! 3. An interrupted step is completed first. A step between two phases can also be reverted.
+//! 4. A step that locks out clients needs a [`SecurityAction`]; once it has begun, any deploy
 //!    completes it.
 
 use std::borrow::Cow;
@@ -23,8 +23,8 @@ use crate::input::plan_options::SecurityAction;
 use super::migrations::MigrationPhase;
 
 /// Returns the security record that most hosts have; `None` for a cluster that is not deployed.
-/// Records differ only while no instance changes, so each of them is true, except one from an old
-/// disk.
+/// Records differ only while no instance is changing, so any of them is valid, except one from an
+/// old disk.
 #[must_use]
 pub fn recorded_security<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Option<&'a SecurityRecord> {
     let mut counts: BTreeMap<&SecurityRecord, usize> = BTreeMap::new();
@@ -38,8 +38,8 @@ pub fn recorded_security<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Option<&
         .map(|(record, _)| record)
 }
 
-/// Returns the steps of a plan in order, each as the record that hosts have meanwhile. A cluster
-/// that is not deployed needs none.
+/// Returns the security steps of a plan in order, each as the record that hosts have during the
+/// step. A cluster that is not deployed needs no steps.
 fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
     let PlanInput {
         cluster, options, ..
@@ -50,7 +50,8 @@ fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
 
     // A repair must be possible at any time, and must not wait for further steps.
     if options.is_rollback || !options.instances_to_reinitialize.is_empty() {
-        return Vec::from_iter(recorded.previous.is_some().then(|| recorded.clone()));
+        let interrupted = recorded.previous.is_some().then(|| recorded.clone());
+        return interrupted.into_iter().collect();
     }
     steps_from(recorded, &cluster.security, options.security)
 }
@@ -69,12 +70,12 @@ fn steps_from(
             .into_iter()
             .filter(|state| !state.is_plain())
         {
-            state.authorities = Vec::from_iter(wanted.new_authority.clone());
+            state.authorities = wanted.new_authority.iter().cloned().collect();
             state.issuer = 0;
         }
     }
 
-    // An interrupted step that leads away from the goal is taken back.
+    // An interrupted step that leads away from the goal is reverted.
     if let Some(previous) = &mut first.previous
         && first.state.phase.step_towards(goal) == Some(previous.phase)
     {
@@ -82,7 +83,8 @@ fn steps_from(
     }
 
     let mut state = first.state.clone();
-    let mut steps = Vec::from_iter(first.previous.is_some().then_some(first));
+    let interrupted = first.previous.is_some().then_some(first);
+    let mut steps: Vec<_> = interrupted.into_iter().collect();
     while let Some(next) = state_after_authority_step(&state, wanted, action)
         .or_else(|| state_after_phase_step(&state, wanted, goal))
     {
@@ -95,8 +97,8 @@ fn steps_from(
     steps
 }
 
-/// Returns the phase at which a plan ends. It stops before it locks out programs, unless `action`
-/// finalizes.
+/// Returns the security phase at which a plan ends. The plan stops before it locks out clients,
+/// unless `action` finalizes.
 fn goal_phase(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,
@@ -128,7 +130,7 @@ fn state_after_phase_step(
         SecurityPhase::Plain => SecurityState::default(),
         phase if state.is_plain() => SecurityState {
             phase,
-            authorities: Vec::from_iter(wanted.new_authority.clone()),
+            authorities: wanted.new_authority.iter().cloned().collect(),
             issuer: 0,
         },
         phase => SecurityState {
@@ -138,8 +140,8 @@ fn state_after_phase_step(
     })
 }
 
-/// Returns the state after the next step of a replacement of the authority, if one is due: trust
-/// the new one, issue with it, drop the old one.
+/// Returns the state after the next step of a CA rotation, if one is due: trust the new authority,
+/// issue certificates with it, drop the old authority.
 fn state_after_authority_step(
     state: &SecurityState,
     wanted: &ClusterSecurity,
@@ -291,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_go_one_by_one_and_stop_before_programs_are_locked_out() {
+    fn steps_are_incremental_and_stop_before_locking_out_clients() {
         use SecurityAction::*;
         use SecuritySwitch::*;
         for (recorded, switch, action, expected) in [
@@ -315,7 +317,7 @@ mod tests {
             ("closed:A moved:A", On, FollowInventory, "moved:A closed:A"),
             ("open:A plain", Off, FollowInventory, "open:A plain"),
             ("open:A plain", On, FollowInventory, "plain open:A moved:A"),
-            // Another authority.
+            // Rotation of the certificate authority.
             ("closed:A", On, TrustNewAuthority, "closed:A closed:An"),
             ("closed:Ab", On, TrustNewAuthority, ""),
             ("closed:Ab", On, FollowInventory, ""),

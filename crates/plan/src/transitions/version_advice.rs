@@ -1,4 +1,5 @@
-//! What users should know of their versions: which are untested or unmaintained, and what is newer.
+//! Advice on the deployed versions: which are untested or at their end of life, and which upgrades
+//! exist.
 
 use std::fmt;
 
@@ -16,14 +17,14 @@ use crate::input::PlanInput;
 use super::finalization::recorded_versions;
 use super::versions::possible_upgrades;
 
-/// A version that is newer than the one that a service runs, and the way there.
+/// A version that is newer than the one that a service runs, with the commands to upgrade to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct NewerVersion {
     /// The service.
     pub service: ServiceName,
     /// The newer version.
     pub version: String,
-    /// The commands that lead there, in order.
+    /// The commands that upgrade to the version, in order.
     pub commands: Vec<String>,
 }
 
@@ -78,7 +79,7 @@ pub fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
         let recorded = recorded_versions(input, name);
         let is_settled = recorded
             .iter()
-            .all(|one| one.runs == service.version && one.finalized == one.runs);
+            .all(|known| known.runs == service.version && known.finalized == known.runs);
         if folder.descriptor.roles.is_empty() || recorded.is_empty() || !is_settled {
             continue;
         }
@@ -94,7 +95,7 @@ pub fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
     newer
 }
 
-/// Returns the newer versions to which one command takes a service, the oldest first.
+/// Returns the newer versions to which a single command upgrades a service, the oldest first.
 fn direct_upgrades(descriptor: &ServiceDescriptor, service: &Service) -> Vec<NewerVersion> {
     possible_upgrades(descriptor, service, &service.version)
         .into_iter()

@@ -1,7 +1,7 @@
-//! Upgrades of a running cluster: which version may follow which, and what users are told.
+//! Upgrades of a running cluster: which version may follow which, and the notes that users get.
 //!
-//! 1. A patch of the same line can follow unless the descriptor forbids it. Another line must be
-//!    listed there.
+//! 1. A patch of the same release line may follow unless the descriptor forbids it. An upgrade to
+//!    another line must be listed in the descriptor.
 //! 2. Until an upgrade is finalized, the only other version allowed is the one before.
 //! 3. Versions don't change together with members. Finalizing, and going back, need all hosts.
 
@@ -50,12 +50,16 @@ pub(crate) fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> V
             continue;
         };
         let known = recorded_versions(input, name);
-        let changed = known.iter().filter(|one| one.runs != service.version);
+        let changed = known
+            .iter()
+            .filter(|recorded| recorded.runs != service.version);
         let mut problems: Vec<Problem> = changed
-            .filter_map(|one| version_change_refusal(&folder.descriptor, service, one))
+            .filter_map(|recorded| version_change_refusal(&folder.descriptor, service, recorded))
             .collect();
 
-        if let Some(old_version) = known.iter().find(|one| one.runs != service.version)
+        if let Some(old_version) = known
+            .iter()
+            .find(|recorded| recorded.runs != service.version)
             && let Some(role) = placement.resized.first()
             && problems.is_empty()
         {
@@ -150,8 +154,8 @@ fn obstacle_to_change(
     ))
 }
 
-/// Returns the versions to which a service can change with its present settings, the oldest first.
-/// Of each line, it has only the newest patch.
+/// Returns the versions to which a service can change with its current settings, the oldest first.
+/// Only the newest patch of each release line is included.
 pub(crate) fn possible_upgrades<'a>(
     descriptor: &'a ServiceDescriptor,
     service: &Service,
@@ -188,9 +192,9 @@ fn unreachable_during_finalization(input: PlanInput<'_>) -> Vec<Problem> {
 
     let mut problems = Vec::new();
     for (name, service) in &input.cluster.services {
-        let goes_back = recorded_versions(input, name)
-            .iter()
-            .any(|one| one.runs != service.version && one.runs != one.finalized);
+        let goes_back = recorded_versions(input, name).iter().any(|recorded| {
+            recorded.runs != service.version && recorded.runs != recorded.finalized
+        });
         if goes_back || input.options.upgrades_to_finalize.contains(name) {
             let cause = format!(
                 "{name} can't be finalized or go back: {} unreachable",
@@ -228,11 +232,12 @@ pub fn recorded_finalization_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
     for (name, service) in &input.cluster.services {
         let known = recorded_versions(input, name);
-        let unfinalized = known.iter().find(|one| one.runs != one.finalized);
-        all.extend(
-            unfinalized
-                .map(|one| finalization_note(input.catalog, service, one.runs, one.finalized)),
-        );
+        let unfinalized = known
+            .iter()
+            .find(|recorded| recorded.runs != recorded.finalized);
+        all.extend(unfinalized.map(|recorded| {
+            finalization_note(input.catalog, service, recorded.runs, recorded.finalized)
+        }));
     }
     all
 }
@@ -277,7 +282,10 @@ fn version_change_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut notes = Vec::new();
     for (name, service) in &input.cluster.services {
         let known = recorded_versions(input, name);
-        if let Some(old) = known.iter().find(|one| one.runs != service.version) {
+        if let Some(old) = known
+            .iter()
+            .find(|recorded| recorded.runs != service.version)
+        {
             let from = old.runs;
             let cause = format!("{name} changes from {from} to {}", service.version);
             let help = format!("to keep the old version, write `{name}: {{ version: {from} }}`");

@@ -9,8 +9,9 @@ use sdtd_inventory::Cluster;
 use sdtd_model::event::ClientAddress;
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
-/// How many URLs of one page are shown. Any of them will do, or leads to the one that does.
-const MOST_URLS: usize = 3;
+/// The maximum number of URLs that are shown for one page. Any of them serves the page, or leads to
+/// the instance that does.
+const MAX_URLS: usize = 3;
 
 /// Returns the addresses of all services, in their starting order.
 ///
@@ -73,9 +74,9 @@ fn direct_address(
     let scheme = spec.scheme.as_deref().or(spec.page.then_some("http"));
     let address = match scheme {
         None => sockets.join(","),
-        // An HTTP client takes a single host.
+        // An HTTP URL can name only a single host.
         Some("http") => {
-            let first = sockets.iter().take(MOST_URLS);
+            let first = sockets.iter().take(MAX_URLS);
             let urls: Vec<String> = first.map(|socket| format!("http://{socket}")).collect();
             urls.join(" ")
         }
@@ -104,7 +105,7 @@ fn outside_address(role: &RoleRef, members: &[&InstanceView]) -> Option<ClientAd
 
 /// The cluster's load balancer, as its clients see it.
 struct LoadBalancer<'a> {
-    /// Any of its instances: all have the same ports.
+    /// Any instance of the load balancer: all have the same ports.
     instance: &'a InstanceView,
     /// The floating address if there is one, else the addresses of its hosts.
     hosts: Vec<&'a str>,
@@ -135,7 +136,8 @@ impl<'a> LoadBalancer<'a> {
         })
     }
 
-    /// Returns the port on which it serves an endpoint; `None` if security keeps that closed.
+    /// Returns the port on which the load balancer serves an endpoint; `None` if the security phase
+    /// keeps that port closed.
     fn listen_port(&self, role: &RoleRef, endpoint: &str) -> Option<u16> {
         let title = format!("{}-{endpoint}", role.service);
         self.instance.ports.get(&title).copied()

@@ -21,7 +21,7 @@ use crate::render::context::RenderContext;
 use super::cluster_view::view_of_context;
 use super::diagram::Diagram;
 
-/// A cluster as a monitor knows it.
+/// A cluster as it is described to a monitor.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ClusterDescription {
     /// The instances, and those of their probes that only connect to ports.
@@ -36,7 +36,7 @@ pub struct ClusterDescription {
     pub planned_memory_mb: u64,
     /// The services, hosts and connections.
     pub diagram: Diagram,
-    /// Who can do what without a login.
+    /// The actions that clients can perform without authentication.
     #[serde(default)]
     pub exposures: Vec<Exposure>,
     /// The inventory's charts.
@@ -47,11 +47,11 @@ pub struct ClusterDescription {
 /// A host in a [`ClusterDescription`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostDescription {
-    /// Its name.
+    /// The host's name.
     pub name: HostName,
-    /// The address at which other hosts reach it.
+    /// The address at which other hosts reach this host.
     pub address: String,
-    /// The folder in which it keeps the cluster's record and lock.
+    /// The directory in which the host keeps the cluster's record and lock.
     pub state_folder: String,
 }
 

@@ -10,8 +10,7 @@ use tracing::debug;
 use sdtd_catalog::RoleSpec;
 use sdtd_inventory::Service;
 use sdtd_model::id::RoleName;
-use sdtd_plan_model::service_change::MonitorAccess;
-use sdtd_plan_model::{ClusterView, RoleRef, RoleView};
+use sdtd_plan_model::{ClusterView, MonitorAccess, RoleRef, RoleView};
 
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
@@ -90,7 +89,8 @@ fn role_view(
             _ => MonitorAccess::Metadata,
         });
 
-    // A load balancer's own ports come first, but its clients come for those of other services.
+    // A load balancer's own ports are listed first, but its clients connect to the endpoints of
+    // other services.
     let client_port = if role_spec.load_balancer {
         let endpoints = context.cluster.balanced_endpoints(context.catalog);
         endpoints.first().map(|endpoint| endpoint.title())

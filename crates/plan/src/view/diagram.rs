@@ -14,8 +14,8 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 
 /// The name of the box that stands for the users' programs.
 const CLIENTS: &str = "clients";
-/// The most topics that a diagram names.
-const MOST_TOPICS: usize = 8;
+/// The maximum number of topics that a diagram lists by name.
+const MAX_TOPICS: usize = 8;
 
 /// The services of a cluster with their connections, and its hosts with their instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,13 +31,13 @@ pub struct Diagram {
 /// A service in a diagram: its name, its version and its connections to other services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiagramService {
-    /// Its name.
+    /// The service's name.
     pub name: String,
-    /// Its version.
+    /// The service's version.
     pub version: String,
     /// The connections to other services.
     pub talks_to: Vec<DiagramLink>,
-    /// Its topics, as lines of text.
+    /// The service's topics, as lines of text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<String>,
 }
@@ -55,26 +55,26 @@ pub struct DiagramLink {
 /// A host in a diagram, with its instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiagramHost {
-    /// Its name.
+    /// The host's name.
     pub name: String,
-    /// The address at which others reach it.
+    /// The address at which other hosts reach this host.
     pub address: String,
-    /// Its instances.
+    /// The instances on the host.
     pub instances: Vec<DiagramInstance>,
 }
 
 /// An instance in a diagram, with its ports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiagramInstance {
-    /// Its ID.
+    /// The instance's ID.
     pub id: InstanceId,
-    /// Its ports.
+    /// The instance's ports.
     pub ports: Vec<String>,
 }
 
 impl DiagramInstance {
-    /// Returns its role, with a suffix such as `-2` unless it is the host's first instance of that
-    /// role.
+    /// Returns the instance's role, with a suffix such as `-2` unless it is the host's first
+    /// instance of that role.
     #[must_use]
     pub fn role_label(&self) -> String {
         format!("{}{}", self.id.role, self.id.name_suffix())
@@ -135,12 +135,18 @@ impl Diagram {
             for member in view.instances_of_service(name) {
                 let role = folder.descriptor.roles.get(&member.id.role);
                 let addresses = role.into_iter().flat_map(|role| role.addresses.values());
-                let addresses = addresses.filter(|one| one.when.holds_with(&wanted.settings));
-                ports.extend(addresses.filter_map(|one| member.ports.get(&one.port).copied()));
+                let addresses =
+                    addresses.filter(|address| address.when.holds_with(&wanted.settings));
+                ports.extend(
+                    addresses.filter_map(|address| member.ports.get(&address.port).copied()),
+                );
             }
             if folder.descriptor.is_load_balancer() {
                 let endpoints = cluster.balanced_endpoints(catalog);
-                ports = endpoints.iter().map(|one| one.listen_port()).collect();
+                ports = endpoints
+                    .iter()
+                    .map(|endpoint| endpoint.listen_port())
+                    .collect();
             }
             if !ports.is_empty() {
                 let ports = ports.iter().map(u16::to_string).collect();
@@ -162,12 +168,12 @@ impl Diagram {
 
 /// Returns a line such as `clicks (6 × 3)` for each topic: its partitions, and their replicas.
 fn describe_topics(cluster: &Cluster) -> Vec<String> {
-    let topics = cluster.topics.iter().take(MOST_TOPICS);
+    let topics = cluster.topics.iter().take(MAX_TOPICS);
     let mut lines: Vec<String> = topics
         .map(|(name, topic)| format!("{name} ({} × {})", topic.partitions, topic.replication))
         .collect();
-    if cluster.topics.len() > MOST_TOPICS {
-        lines.push(format!("+ {}", cluster.topics.len() - MOST_TOPICS));
+    if cluster.topics.len() > MAX_TOPICS {
+        lines.push(format!("+ {}", cluster.topics.len() - MAX_TOPICS));
     }
     lines
 }
@@ -193,7 +199,7 @@ fn list_diagram_services(
         let service = cluster.services.get(name);
         services.push(DiagramService {
             name: name.to_string(),
-            version: service.map(|one| one.version.clone()).unwrap_or_default(),
+            version: service.map(|spec| spec.version.clone()).unwrap_or_default(),
             talks_to,
             topics: Vec::new(),
         });

@@ -1,17 +1,18 @@
-//! The cluster and its plans as others see them. Nothing here decides what changes.
+//! Views of the cluster and its plans for probes, monitors and users. Nothing here decides what
+//! changes.
 //!
 //! - Probes and drivers get `cluster_view.rs`.
 //! - Monitors get `cluster_description.rs`, and templates `template_values.rs`.
 //! - People get `plan_text.rs` with `plan_overview.rs`, `client_addresses.rs` and `diagram.rs`.
-//! - Their own commands get `shell_script.rs`, `tunnels.rs` and `program_variables.rs`.
+//! - Users' own commands get `shell_script.rs`, `tunnels.rs` and `program_variables.rs`.
 
-pub mod client_addresses;
-pub mod cluster_description;
-pub mod cluster_view;
-pub mod diagram;
+pub(crate) mod client_addresses;
+pub(crate) mod cluster_description;
+pub(crate) mod cluster_view;
+pub(crate) mod diagram;
 mod plan_overview;
-pub mod plan_text;
-pub mod program_variables;
-pub mod shell_script;
+pub(crate) mod plan_text;
+pub(crate) mod program_variables;
+pub(crate) mod shell_script;
 mod template_values;
-pub mod tunnels;
+pub(crate) mod tunnels;

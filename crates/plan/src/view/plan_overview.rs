@@ -1,4 +1,4 @@
-//! The overview with which a plan's text begins: what a person decides on.
+//! The overview at the top of a plan's text: what the operator needs in order to approve the plan.
 //!
 //! It says, in this order, which instances are added, started, restarted, stopped or removed, which
 //! data are deleted or moved, which packages are copied, and how much memory the instances take.
@@ -12,15 +12,16 @@ use sdtd_catalog::hook_environment;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version};
 use sdtd_model::units::format_rough_bytes;
-use sdtd_plan_model::service_change::{ReplicaChange, ServiceChange, format_partition_count};
-use sdtd_plan_model::{InstanceView, MemoryBudget, Plan, RoleRef, Step, UnitChange, Wave};
+use sdtd_plan_model::{
+    InstanceView, MemoryBudget, Plan, ReplicaChange, RoleRef, ServiceChange, Step, UnitChange, Wave,
+};
 
 use crate::hosts::firewall::FIREWALL_UNIT;
 
 /// The width of the labels, such as `Restart`, with the gap after them.
 const LABEL_WIDTH: usize = 9;
 
-/// Returns the overview of a plan, with an empty line below it; nothing if it has nothing to say.
+/// Returns the overview of a plan, followed by an empty line; empty if there is nothing to report.
 pub(crate) fn overview_text(plan: &Plan) -> String {
     if plan.is_empty() {
         return String::new();
@@ -60,7 +61,7 @@ pub(crate) fn overview_text(plan: &Plan) -> String {
 pub fn memory_text(plan: &Plan) -> String {
     let mut hosts_by_use = HostsBy::default();
     for budget in plan.memory.iter().filter(|budget| budget.planned_mb > 0) {
-        // The memory of a host that is off is only assumed.
+        // The memory of an unreachable host is only assumed, so it is not shown.
         if !plan.view.absent.contains(&budget.host) {
             hosts_by_use.insert(describe_memory(budget), &budget.host);
         }
@@ -144,7 +145,7 @@ struct InstanceChange<'a> {
     subject: String,
     host: &'a HostName,
     unit: &'a str,
-    /// How many instances change at a time; `None`: all at once.
+    /// How many instances change at a time; `None`: all concurrently.
     width: Option<u16>,
 }
 
@@ -181,7 +182,7 @@ fn instance_changes(plan: &Plan) -> Vec<InstanceChange<'_>> {
         });
     }
 
-    // That an instance stops before it is removed goes without saying.
+    // Omit the stop of an instance that is also removed: the removal implies it.
     let removed: IndexSet<(&HostName, &str)> = changes
         .iter()
         .filter(|change| change.action == InstanceAction::Remove)
@@ -227,8 +228,8 @@ fn action_lines(changes: &[InstanceChange<'_>], action: InstanceAction) -> Vec<S
                 ));
             }
             // Scaling, migrations and security phases restart an instance once in each stage.
-            if let Some(most) = times.values().max().filter(|most| **most > 1) {
-                let _ = write!(line, "; up to {most} times each");
+            if let Some(max) = times.values().max().filter(|max| **max > 1) {
+                let _ = write!(line, "; up to {max} times each");
             }
         }
         lines.push(line);
@@ -292,7 +293,7 @@ fn move_line(plan: &Plan) -> Option<String> {
     }
     Some(format!(
         "replicas of {}, {} to copy",
-        format_partition_count(partitions.len()),
+        count_noun(partitions.len(), "partition"),
         format_rough_bytes(bytes)
     ))
 }
@@ -337,7 +338,7 @@ fn package_lines(plan: &Plan) -> Vec<String> {
 struct HostPackages {
     names: Vec<String>,
     bytes: u64,
-    /// How many have no size yet: `sdtd plan` downloads nothing.
+    /// The number of packages whose size is unknown, since `sdtd plan` downloads nothing.
     unfetched: usize,
 }
 
@@ -399,7 +400,7 @@ fn write_section(out: &mut String, label: &str, lines: &[String]) {
     }
 }
 
-/// Hosts, grouped by what is said of them, in the order of the plan.
+/// Hosts, grouped by a key such as the text of their line, in the order of the plan.
 #[derive(Default)]
 struct HostsBy<'a, K>(IndexMap<K, IndexSet<&'a str>>);
 
@@ -411,6 +412,6 @@ impl<'a, K: std::hash::Hash + Eq> HostsBy<'a, K> {
     /// Returns each key with the names of its hosts, separated by commas.
     fn into_lists(self) -> impl Iterator<Item = (K, String)> {
         let groups = self.0.into_iter();
-        groups.map(|(key, hosts)| (key, Vec::from_iter(hosts).join(", ")))
+        groups.map(|(key, hosts)| (key, hosts.into_iter().collect::<Vec<_>>().join(", ")))
     }
 }

@@ -1,7 +1,7 @@
-//! Writes plans as text for people: an overview, then the changes with their reasons.
+//! Formats plans as human-readable text: an overview, then the changes with their reasons.
 //!
-//! What a person can't decide on is left out unless they ask: folders, new files and sdtd's own
-//! records. Changed lines and removals are always shown. Secrets are masked.
+//! Routine steps are hidden unless the user asks for more detail: directories, new files and sdtd's
+//! own records. Changed lines and removals are always shown. Secrets are masked.
 
 use std::fmt::Write as _;
 
@@ -13,8 +13,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::secret::mask_line;
 use sdtd_model::text_for_people::{count_noun, describe_plan_size};
 use sdtd_model::units::format_mebibytes;
-use sdtd_plan_model::job_model::JobAction;
-use sdtd_plan_model::{Batch, FolderClaim, Plan, Step, UnitChange, Wave};
+use sdtd_plan_model::{Batch, FolderClaim, JobAction, Plan, Step, UnitChange, Wave};
 
 pub use crate::view::plan_overview::memory_text;
 
@@ -23,10 +22,11 @@ use super::plan_overview::{describe_width, instance_of_unit, overview_text, with
 /// How many lines of changes fit between the overview and the question on a usual terminal.
 const LINES_ON_A_SCREEN: usize = 25;
 
-/// How much a plan's text shows. Each level shows all that the one before it does.
+/// The verbosity of a plan's text. Each level includes the levels before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PlanDetail {
-    /// What a person decides on: changed lines, removals, and what happens to instances.
+    /// What the operator needs in order to approve: changed lines, removals, and changes of
+    /// instances.
     Usual,
     /// Every step, except those that write sdtd's own files. New files are only named.
     Steps,
@@ -45,7 +45,7 @@ pub fn plan_text(plan: &Plan, detail: PlanDetail) -> String {
 
 /// Returns a plan as text, with its warnings and follow-up notes but without the summary.
 ///
-/// If `detail` would hide all changes, the text has as much more detail as it takes to show some.
+/// If `detail` would hide all changes, the level is raised until some are shown.
 #[must_use]
 pub fn changes_text(plan: &Plan, detail: PlanDetail) -> String {
     let overview = overview_text(plan);
@@ -61,7 +61,7 @@ pub fn changes_text(plan: &Plan, detail: PlanDetail) -> String {
     }
     out.push_str(&waves);
 
-    // The overview must be on the screen when the user is asked.
+    // Repeat the overview if it has scrolled off, so that it is visible at the confirmation prompt.
     if detail == PlanDetail::Usual
         && waves.lines().count() > LINES_ON_A_SCREEN
         && !overview.is_empty()
@@ -197,16 +197,16 @@ fn shown_steps<'a>(
     detail: PlanDetail,
 ) -> impl Iterator<Item = &'a Step> {
     let steps = batch.steps.iter();
-    steps.filter(move |step| detail >= least_detail(plan, batch, step))
+    steps.filter(move |step| detail >= min_detail(plan, batch, step))
 }
 
 /// Returns the level of detail from which a step is shown.
-fn least_detail(plan: &Plan, batch: &Batch, step: &Step) -> PlanDetail {
+fn min_detail(plan: &Plan, batch: &Batch, step: &Step) -> PlanDetail {
     match step {
         Step::File {
             is_internal: true, ..
         } => PlanDetail::Records,
-        // The folder is somebody else's, and gets another owner.
+        // An existing foreign directory gets a new owner, which the user should see.
         Step::Dir {
             claim: FolderClaim::Borrowed,
             ..
@@ -241,7 +241,8 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
             before: Some(before),
             ..
         } if is_garbled(before) => _ = writeln!(out, "~ {step}: it is damaged"),
-        // Of sdtd's own files only the record says something to people, and another has secrets.
+        // Of sdtd's internal files, only the record's diff is useful to users, and another file
+        // holds secrets.
         Step::File {
             path,
             before: Some(_),

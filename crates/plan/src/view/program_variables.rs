@@ -1,5 +1,5 @@
-//! The environment variables of an app or a job, for a command that sdtd starts in its place.
-//! They have secrets. The launchers on the hosts follow the same rules.
+//! The environment variables of an app or a job, for a command that sdtd starts in its place. The
+//! variables contain secrets. The launchers on the hosts follow the same rules.
 
 use std::collections::BTreeMap;
 

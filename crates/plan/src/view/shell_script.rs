@@ -1,5 +1,5 @@
 //! The script that `sdtd shell` runs on a host: the environment of a service, a job or the host
-//! itself, and then the user's command. It has secrets.
+//! itself, and then the user's command. The script contains secrets.
 
 use std::fmt::Write as _;
 
@@ -23,11 +23,11 @@ use super::program_variables::job_variables;
 
 const FUNCTIONS: &str = include_str!("shell_script.sh");
 
-/// What the user has asked a shell to run.
+/// The command that the user passed to `sdtd shell`.
 #[derive(Clone, Copy)]
 pub struct ShellCommand<'a> {
-    /// Nothing for the client or an interactive shell; options for the client; a single line for
-    /// `sh`; or a program and its arguments.
+    /// The command's words: none, for the client or an interactive shell; options for the client; a
+    /// single command line for `sh`; or a program and its arguments.
     pub words: &'a [String],
     /// The value of `TERM`.
     pub terminal_type: &'a str,

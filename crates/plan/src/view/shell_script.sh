@@ -3,7 +3,7 @@
 unset SDTD_DATA SDTD_READ_ONLY
 rm -f "$SDTD_SHELL/home/.session"
 
-# Replaces what the session has inherited from root by a private home.
+# Replaces the environment that the session inherited from root, and enters a private home.
 enter_home() { # PROMPT
     export HOME="$SDTD_SHELL/home" LANG=C.UTF-8
     USER=$(id -un)
@@ -12,7 +12,7 @@ enter_home() { # PROMPT
     unset LC_ALL MAIL SSH_AUTH_SOCK SUDO_COMMAND SUDO_GID SUDO_HOME SUDO_UID SUDO_USER XDG_RUNTIME_DIR
     cd "$HOME" && mkdir .bin .tmp || exit
     umask 027
-    # An app has another home, where a history would count as its data.
+    # Keep no history: an app has another home directory, where the file would count as its data.
     write_file .bashrc "PS1='$1:\\W\\$ '; HISTFILE="
     write_file .bin/sdtd-shell "#!/bin/sh
 if [ $SHELL = /bin/sh ]; then exec sh \"\$@\"; fi

@@ -1,6 +1,8 @@
-//! The tunnels of `sdtd connect`: the addresses that a deployment prints, on the operator's machine.
+//! The tunnels of `sdtd connect`: the addresses that a deployment prints, forwarded to the
+//! operator's machine.
 //!
-//! 1. A page that a load balancer serves is reached through that, since it adds the page's login.
+//! 1. A page that a load balancer serves is reached through the load balancer, which adds the
+//!    page's authentication.
 //! 2. Any other address leads straight to an instance that the load balancer would choose.
 //! 3. An app's variables come from the usual references, rendered for a cluster in which each role
 //!    has a single member on `localhost`.
@@ -23,7 +25,7 @@ use crate::planning_context::{planned_placement, with_render_context};
 
 use super::program_variables::{Variables, app_variables, job_variables};
 
-/// Stands for a port without a tunnel while references are rendered.
+/// The placeholder for a port without a tunnel while references are rendered.
 const NO_TUNNEL: &str = "\u{1}";
 
 /// A local port that leads to a port of a role's instances.
@@ -31,24 +33,27 @@ const NO_TUNNEL: &str = "\u{1}";
 pub struct Tunnel {
     /// The role.
     pub role: RoleRef,
-    /// The name of its port. If security has closed that, it is the name of a replaced port.
+    /// The name of the role's port. If security has closed that port, this is the name of a
+    /// replaced port.
     pub port: String,
-    /// The local port: the preferred one until the tunnel is open.
+    /// The local port. Until the tunnel is open, this is only the preferred port.
     pub local_port: u16,
-    /// The probe that holds for the instances that get connections; any instance without one.
+    /// The probe that selects the instances that get connections; `None`: any instance.
     pub check: Option<Probe>,
-    /// The driver that relays its connections; `None` if bytes are copied.
+    /// The driver that proxies the tunnel's connections; `None` if bytes are forwarded unchanged.
     pub proxy: Option<DriverAction>,
     /// Whether clients speak TLS, which a proxy must terminate.
     pub is_tls: bool,
-    /// Whether the proxy authenticates with sdtd's own certificate, since clients bring no login.
+    /// Whether the proxy authenticates with sdtd's own certificate, since clients have no
+    /// credentials.
     pub uses_own_login: bool,
-    /// The addresses for people, with `{}` for `localhost:PORT`. Routes share a port.
+    /// The addresses to display, with `{}` in place of `localhost:PORT`. Several routes may share a
+    /// port.
     addresses: Vec<ClientAddress>,
 }
 
 impl Tunnel {
-    /// Returns the addresses at which clients find it.
+    /// Returns the addresses at which clients reach the tunnel.
     pub fn client_addresses(&self) -> impl Iterator<Item = ClientAddress> {
         let socket = format!("{TUNNEL_NAME}:{}", self.local_port);
         self.addresses.iter().map(move |address| ClientAddress {
@@ -57,7 +62,7 @@ impl Tunnel {
         })
     }
 
-    /// Returns the number of the port to which it leads on an instance.
+    /// Returns the port on an instance to which the tunnel forwards.
     #[must_use]
     pub fn remote_port(&self, instance: &InstanceView) -> Option<u16> {
         let open = instance.ports.get(&self.port);
@@ -70,7 +75,7 @@ impl Tunnel {
 pub struct TunnelPlan {
     /// The tunnels, in the starting order of their services.
     pub tunnels: Vec<Tunnel>,
-    /// The name of each other address, with the reason.
+    /// The name of each address that gets no tunnel, with the reason.
     pub left_out: Vec<(String, String)>,
 }
 
@@ -218,9 +223,10 @@ pub enum LocalProgram {
 /// The environment of a [`LocalProgram`].
 #[derive(Default)]
 pub struct LocalEnvironment {
-    /// Its variables, which have secrets.
+    /// The program's environment variables, which contain secrets.
     pub variables: Variables,
-    /// The references that have no tunnel. They have their values for the cluster's network.
+    /// The references that have no tunnel. Their values are valid only inside the cluster's
+    /// network.
     pub remote_references: BTreeSet<String>,
 }
 
@@ -285,7 +291,7 @@ pub fn local_environment(
 /// The local ports, by instance and remote port.
 type LocalPorts = BTreeMap<(String, u64), u16>;
 
-/// Moves the cluster in an instance's template values to `localhost`.
+/// Rewrites the addresses in an instance's template values to `localhost` and the tunnels' ports.
 fn localize_values(mut values: Json, local_ports: &LocalPorts, catalog: &Catalog) -> Value {
     values["host"]["address"] = json!(TUNNEL_NAME);
     values["host"]["local_address"] = json!(TUNNEL_NAME);

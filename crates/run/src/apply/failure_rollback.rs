@@ -1,10 +1,10 @@
 //! Rolls back services whose change failed, if their descriptors ask for that
 //! (`roll_back_on_failure`).
 //!
-//! 1. Only instances that really have a file of the failed plan are rolled back. The others' hosts
-//!    may keep the state of an older change.
-//! 2. The load balancer goes back too if such a service has an endpoint, since it checks what the
-//!    new version answers.
+//! 1. Only instances that really have a file of the failed plan are rolled back. For the other
+//!    instances, the saved previous state may belong to an older change.
+//! 2. The load balancer is rolled back too if such a service has an endpoint, since its health
+//!    checks expect the new version's responses.
 //! 3. The rollback is a second plan, made from new facts under the same lock, which changes nothing
 //!    else.
 
@@ -14,17 +14,16 @@ use tracing::debug;
 
 use sdtd_facts::Facts;
 use sdtd_host::lock::ClusterLock;
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::EventKind;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::view::plan_text::{PlanDetail, changes_text};
-use sdtd_plan::{PlanInput, PlanOptions};
+use sdtd_plan::{PlanDetail, PlanInput, PlanOptions, changes_text};
 use sdtd_plan_model::{Plan, Step};
 
+use crate::error::RunError;
 use crate::exec::ExecutionReport;
 use crate::observe::observe_majority;
 use crate::observed::Observed;
-use crate::prepare::{plan_failure, prepare_security};
+use crate::prepare::prepare_security;
 use crate::session::Session;
 
 use super::outcome::{AutomaticRollback, RollbackResult};
@@ -80,7 +79,7 @@ impl ReplacedFiles {
     }
 }
 
-/// Returns `None` if no failed service asks for a rollback. What fails in it is added to `report`.
+/// Returns `None` if no failed service asks for a rollback. Rollback failures go into `report`.
 pub(super) async fn roll_back_failed_services(
     session: &Session,
     lock: &ClusterLock,
@@ -107,7 +106,7 @@ pub(super) async fn roll_back_failed_services(
         }
         Ok(None) => RollbackResult::NotNeeded,
         Err(failure) => {
-            report.general.extend(failure.problems);
+            report.general.extend(failure.to_problems());
             RollbackResult::NoPlan
         }
     };
@@ -119,7 +118,7 @@ async fn plan_rollback(
     session: &Session,
     services: &BTreeSet<ServiceName>,
     replaced: &ReplacedFiles,
-) -> Result<Option<(Observed, Plan)>, CommandFailure> {
+) -> Result<Option<(Observed, Plan)>, RunError> {
     let catalog = &session.config.catalog;
     let mut quiet = session.without_events();
     let mut observed = observe_majority(&quiet).await?;
@@ -146,7 +145,7 @@ async fn plan_rollback(
         options: &options,
         ..quiet.plan_input(&observed)
     };
-    let plan = sdtd_plan::plan(input).map_err(plan_failure)?;
+    let plan = sdtd_plan::plan(input)?;
     if ReplacedFiles::of_plan(&plan).0.is_empty() {
         return Ok(None);
     }

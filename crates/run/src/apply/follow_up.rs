@@ -1,11 +1,10 @@
-//! What follows the last step of a plan: mostly the proof that the cluster works.
+//! The work after the last step of a plan: mostly the verification that the cluster is healthy.
 
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::InstanceSummary;
-use sdtd_plan::planner::missing_marker_warnings;
-use sdtd_plan::transitions::migrations::postponed_migration_note;
+use sdtd_plan::{missing_marker_warnings, postponed_migration_note};
 use sdtd_plan_model::{ClusterView, Plan};
 
+use crate::error::RunError;
 use crate::prepare::{PackagePolicy, Request, RequestedAction, prepare_plan};
 use crate::session::Session;
 use crate::verify::{instance_summaries, verify_cluster};
@@ -20,7 +19,7 @@ pub enum FollowUp {
     VerifyAndPlan,
     /// Only verify the cluster, since the inventory differs from what a rollback restores.
     Verify,
-    /// Ask for the state of the instances.
+    /// Only query the state of the instances.
     ShowInstances,
     /// Nothing, since the request starts no instances.
     Nothing,
@@ -91,7 +90,7 @@ async fn verify_and_plan_again(
         return Err(Verification::NotConverged(Box::new(plan)));
     }
 
-    // They may have been asked while the checks still waited for them.
+    // The instances may have been queried while the checks were still waiting for them.
     if !are_healthy {
         return Ok(instance_summaries(&prober).await.0);
     }
@@ -101,12 +100,12 @@ async fn verify_and_plan_again(
 async fn plan_remaining_changes(
     session: &Session,
     follow_up: FollowUp,
-) -> Result<Option<Plan>, CommandFailure> {
+) -> Result<Option<Plan>, RunError> {
     if follow_up != FollowUp::VerifyAndPlan {
         return Ok(None);
     }
 
-    // A requested replacement is done by now. The records have those that still matter.
+    // A requested replacement is done by now. The records have the replacements that still matter.
     let mut quiet = session.without_events();
     quiet.inventory.replaced.clear();
     let again = prepare_plan(&quiet, &Request::default(), PackagePolicy::OnlyName).await?;

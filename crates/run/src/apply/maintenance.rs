@@ -3,7 +3,7 @@
 //! 1. Instances that do not run on these hosts are started first.
 //! 2. For each host, leaders last: wait until the cluster is healthy, stop the instances, run the
 //!    command, wait out a reboot, and start the instances again.
-//! 3. The first failure ends it all. The host's instances are started again, unless it is lost.
+//! 3. The first failure ends the run. The host's instances are started again if it is reachable.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -11,17 +11,16 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use sdtd_host::lock::ClusterLock;
-use sdtd_host::{HostError, RemoteHost};
-use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_host::{HostError, RemoteHost, TIMED_OUT};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_plan::operations::maintenance;
-use sdtd_plan::operations::start_stop::{self, InstanceSelection};
-use sdtd_plan::planning_context;
-use sdtd_plan::view::plan_text::warning_text;
+use sdtd_plan::{
+    InstanceSelection, plan_start, plan_start_host, plan_stop_host, plan_stops, warning_text,
+};
 
+use crate::error::RunError;
 use crate::exec::ExecutionReport;
 use crate::observe::observe_all;
 use crate::observed::Observed;
@@ -31,18 +30,16 @@ use crate::session::Session;
 use super::operator::{Answer, Confirmation, Operator, outage_policy};
 
 /// The pause between two attempts to reach a host that is rebooting.
-const TRY_EVERY: Duration = Duration::from_secs(1);
-/// How often in a row a host must answer, on the same boot and not shutting down, to count as not
-/// rebooted.
-const STILL_UP: u32 = 5;
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
+/// How many consecutive polls must show the same boot ID and no shutdown before a host counts as
+/// not rebooted.
+const MIN_SAME_BOOT_POLLS: u32 = 5;
 /// How long one check of a host's boot may take.
-const LOOK: Duration = Duration::from_secs(20);
-/// The exit code of a command that took too long.
-const TIMED_OUT: i32 = 124;
+const BOOT_CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// How many lines of a failed command's output are shown.
-const LINES: usize = 20;
+const MAX_OUTPUT_LINES: usize = 20;
 /// The script that prints the ID of a host's current boot, and whether the host is shutting down.
-const BOOT: &str = "echo \"@boot $(cat /proc/sys/kernel/random/boot_id)\"\n\
+const BOOT_STATE_SCRIPT: &str = "echo \"@boot $(cat /proc/sys/kernel/random/boot_id)\"\n\
     if [ -e /run/systemd/shutdown/scheduled ] || [ \"$(systemctl is-system-running 2>/dev/null)\" = stopping ]; then \
     echo @down; fi";
 
@@ -51,10 +48,16 @@ const BOOT: &str = "echo \"@boot $(cat /proc/sys/kernel/random/boot_id)\"\n\
 pub enum MaintenanceOutcome {
     /// The operator said no.
     Declined,
-    /// Nothing was changed: it was refused, nobody could be asked, or the cluster is locked.
-    NotBegun(CommandFailure),
-    /// It ended at this failure, and the remaining hosts were not maintained.
-    Incomplete(CommandFailure),
+    /// Nothing was changed: the outage was refused, no operator could confirm, or the cluster is
+    /// locked.
+    NotBegun(RunError),
+    /// The maintenance stopped at this failure, and the remaining hosts were not maintained.
+    Incomplete {
+        /// Why it stopped.
+        error: RunError,
+        /// Why the cluster lock was lost, unless `error` says so.
+        lock_loss: Option<Problem>,
+    },
     /// All hosts were maintained, and their instances are ready again.
     Done,
 }
@@ -68,18 +71,18 @@ pub struct MaintenanceTask {
     pub accepts_outage: bool,
     /// The command, as a line for the shell.
     pub command: String,
-    /// How long it may take.
+    /// The timeout of the command.
     pub within: Duration,
-    /// How long a host may take to come back.
+    /// How long a host may take to come back after a reboot.
     pub back_within: Duration,
 }
 
 /// Why a host is waited for after its command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RebootExpectation {
-    /// It is shutting down.
+    /// The host has reported that it is shutting down.
     Certain,
-    /// Its connection was lost, which may have another cause.
+    /// The connection was lost, which may have another cause than a reboot.
     Possible,
 }
 
@@ -110,18 +113,16 @@ pub async fn maintain(
     match operator.confirm(Confirmation::Plan).await {
         Ok(Answer::Yes) => {}
         Ok(Answer::No) => return MaintenanceOutcome::Declined,
-        Err(failure) => return MaintenanceOutcome::NotBegun(failure),
+        Err(error) => return MaintenanceOutcome::NotBegun(RunError::Operator(error)),
     }
 
     let locked = session.with_lock(&observed.cluster, async |lock| {
         match maintain_hosts(session, lock, task, policy).await {
             Ok(()) => MaintenanceOutcome::Done,
-            Err(mut failure) => {
-                let loss = lock.loss_reason();
-                let unreported = loss.filter(|loss| !failure.problems.contains(loss));
-                failure.problems.extend(unreported);
-                MaintenanceOutcome::Incomplete(failure)
-            }
+            Err(error) => MaintenanceOutcome::Incomplete {
+                lock_loss: (lock.loss_reason()).filter(|loss| !error.to_problems().contains(loss)),
+                error,
+            },
         }
     });
     locked.await.unwrap_or_else(MaintenanceOutcome::NotBegun)
@@ -132,19 +133,19 @@ async fn maintain_hosts(
     lock: &ClusterLock,
     task: &MaintenanceTask,
     policy: OutagePolicy,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     // An interrupted run may have left instances stopped. Those on other hosts stay as they are: no
     // record says who stopped them.
     let observed = observe_all(session).await?;
     let selection = InstanceSelection(task.hosts.iter().map(ToString::to_string).collect());
-    let start = start_stop::plan_start(session.plan_input(&observed), &selection);
+    let start = plan_start(session.plan_input(&observed), &selection);
     let started = session.execute_plan(lock, &observed.cluster, start, Default::default());
     fail_if_incomplete(&started.await)?;
 
     // The first assessment left out the instances that were just started.
     assess_outage(session, task, policy).await?;
 
-    // Leaders move, so they are looked for again before each host.
+    // Leaders move, so they are probed again before each host.
     let mut left = task.hosts.clone();
     while !left.is_empty() {
         let observed = observe_all(session).await?;
@@ -161,9 +162,9 @@ async fn assess_outage(
     session: &Session,
     task: &MaintenanceTask,
     policy: OutagePolicy,
-) -> Result<(Observed, Vec<Problem>), CommandFailure> {
+) -> Result<(Observed, Vec<Problem>), RunError> {
     let observed = observe_all(session).await?;
-    let stops = maintenance::plan_stops(session.plan_input(&observed), &task.hosts);
+    let stops = plan_stops(session.plan_input(&observed), &task.hosts);
     let warnings = check_outage(session, &stops, &observed, policy).await?;
     Ok((observed, warnings))
 }
@@ -192,7 +193,7 @@ async fn find_next_host(session: &Session, observed: &Observed, left: &[HostName
         let mut leads = false;
         for member in prober.view.members.iter().filter(|m| &m.id.host == host) {
             let role = sdtd_plan_model::RoleRef::of_instance(&member.id);
-            let role_spec = planning_context::catalog_role_spec(&session.config.catalog, &role);
+            let role_spec = session.config.catalog.role_spec(&role.service, &role.role);
             let last = role_spec.and_then(|spec| spec.lifecycle.restarted_last());
             if let Some(last) = last {
                 leads |= prober.probe_instance(&last, member).await.is_yes();
@@ -211,10 +212,10 @@ async fn maintain_host(
     host: &HostName,
     task: &MaintenanceTask,
     observed: &Observed,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let input = session.plan_input(observed);
-    let stop = maintenance::plan_stop_host(input, host);
-    let start = maintenance::plan_start_host(input, host);
+    let stop = plan_stop_host(input, host);
+    let start = plan_start_host(input, host);
 
     let stopped = session
         .execute_plan(lock, &observed.cluster, stop, Default::default())
@@ -235,7 +236,7 @@ async fn maintain_host(
     }
 
     // The instances are started even after a failure, unless the host is lost.
-    if matches!(&result, Err(failure) if failure.kind == FailureKind::Unreachable) {
+    if matches!(result, Err(RunError::Unreachable(_))) {
         return result;
     }
     let started = session
@@ -244,11 +245,14 @@ async fn maintain_host(
     result.and(fail_if_incomplete(&started))
 }
 
-fn command_outcome(result: &Result<(), CommandFailure>) -> Outcome {
+fn command_outcome(result: &Result<(), RunError>) -> Outcome {
     let Err(failure) = result else {
         return Outcome::Changed;
     };
-    let code = failure.problems.first().and_then(|problem| problem.code);
+    let code = failure
+        .to_problems()
+        .first()
+        .and_then(|problem| problem.code);
     let code = code.unwrap_or(ErrorCode::HostCommandFailed);
     Outcome::Failed {
         error: Problem::new(code, failure.to_string()),
@@ -260,12 +264,12 @@ async fn run_maintenance_command(
     session: &Session,
     host: &HostName,
     task: &MaintenanceTask,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let hosts = session.fleet.hosts();
     let Some(remote) = hosts.get(host) else {
         let cause = format!("{host} is not connected");
         let problem = Problem::new(ErrorCode::HostUnreachable, cause);
-        return Err(CommandFailure::new(FailureKind::Failed, problem));
+        return Err(RunError::from(problem));
     };
     let before = fetch_boot_state(remote)
         .await
@@ -306,15 +310,15 @@ async fn run_maintenance_command(
 struct CommandRun {
     ended: Result<Option<i32>, HostError>,
     last_lines: Vec<String>,
-    /// What the host said after the command; `None` if the script did not get that far.
+    /// Whether the host was shutting down after the command; `None` if the script ended earlier.
     is_shutting_down: Option<bool>,
 }
 
 impl CommandRun {
     async fn execute(remote: &RemoteHost, task: &MaintenanceTask) -> Self {
-        // The `echo` ends a last line that the command left open.
+        // The `echo` terminates the command's last line, which may lack a newline.
         let script = format!(
-            "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT}\n(exit $code)",
+            "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT_STATE_SCRIPT}\n(exit $code)",
             task.command
         );
 
@@ -332,7 +336,7 @@ impl CommandRun {
             .run_script(&script, task.within, &mut parse_line)
             .await;
 
-        lines.drain(..lines.len().saturating_sub(LINES));
+        lines.drain(..lines.len().saturating_sub(MAX_OUTPUT_LINES));
         Self {
             ended,
             last_lines: lines,
@@ -346,12 +350,12 @@ impl CommandRun {
         self.is_shutting_down.is_none() && matches!(self.ended, Ok(Some(TIMED_OUT)))
     }
 
-    fn to_failure(&self, cause: String) -> CommandFailure {
+    fn to_failure(&self, cause: String) -> RunError {
         let help = "its services were started again; the remaining hosts were not maintained";
         let problem = Problem::new(ErrorCode::HostCommandFailed, cause)
             .with_log(self.last_lines.clone())
             .with_help(help);
-        CommandFailure::new(FailureKind::Failed, problem)
+        RunError::from(problem)
     }
 }
 
@@ -364,28 +368,28 @@ async fn wait_for_return(
     before: &BootState,
     reboot: RebootExpectation,
     task: &MaintenanceTask,
-) -> Result<bool, CommandFailure> {
+) -> Result<bool, RunError> {
     let began = Instant::now();
     let mut last_report = began;
-    let mut same_boot_answers = 0;
+    let mut same_boot_polls = 0;
     let mut why = "it is still shutting down".to_owned();
 
     while began.elapsed() < task.back_within {
-        sleep(TRY_EVERY).await;
+        sleep(RECONNECT_INTERVAL).await;
         let now = match remote.reconnect().await {
             Ok(()) => fetch_boot_state(remote).await,
             Err(error) => Err(error),
         };
         match now {
             Ok(now) if now.id != before.id => return Ok(true),
-            Ok(now) if now.is_shutting_down => same_boot_answers = 0,
-            Ok(_) => same_boot_answers += 1,
+            Ok(now) if now.is_shutting_down => same_boot_polls = 0,
+            Ok(_) => same_boot_polls += 1,
             Err(error) => {
-                same_boot_answers = 0;
+                same_boot_polls = 0;
                 why = error.to_string();
             }
         }
-        if same_boot_answers >= STILL_UP && reboot == RebootExpectation::Possible {
+        if same_boot_polls >= MIN_SAME_BOOT_POLLS && reboot == RebootExpectation::Possible {
             return Ok(false);
         }
 
@@ -405,14 +409,13 @@ async fn wait_for_return(
         task.command
     );
     let help = "start the host, then run the same command again: it starts the host's instances first; the remaining hosts were not maintained";
-    Err(CommandFailure::new(
-        FailureKind::Unreachable,
+    Err(RunError::unreachable(
         Problem::new(ErrorCode::HostNotBack, cause).with_help(help),
     ))
 }
 
 /// Quotes and joins a program and its arguments into one line for the shell. A single argument is
-/// taken for such a line already.
+/// treated as a complete shell line, and not quoted.
 #[must_use]
 pub fn shell_line(arguments: &[String]) -> String {
     match arguments {
@@ -430,7 +433,9 @@ async fn fetch_boot_state(remote: &RemoteHost) -> Result<BootState, HostError> {
             id = line.strip_prefix("@boot ").map(str::to_owned);
         }
     };
-    remote.run_script(BOOT, LOOK, &mut parse_line).await?;
+    remote
+        .run_script(BOOT_STATE_SCRIPT, BOOT_CHECK_TIMEOUT, &mut parse_line)
+        .await?;
 
     let Some(id) = id.filter(|id| !id.is_empty()) else {
         return Err(HostError::Lost("it does not report its boot id".to_owned()));
@@ -441,32 +446,25 @@ async fn fetch_boot_state(remote: &RemoteHost) -> Result<BootState, HostError> {
     })
 }
 
-fn unreachable_failure(host: &HostName, error: &HostError) -> CommandFailure {
+fn unreachable_failure(host: &HostName, error: &HostError) -> RunError {
     let problem = Problem::new(error.code(), format!("{host}: {error}"));
-    CommandFailure::new(
-        FailureKind::Unreachable,
-        problem.with_help("run the same command again"),
-    )
+    RunError::unreachable(problem.with_help("run the same command again"))
 }
 
-fn fail_if_incomplete(report: &ExecutionReport) -> Result<(), CommandFailure> {
+fn fail_if_incomplete(report: &ExecutionReport) -> Result<(), RunError> {
     if report.interrupted {
         // The user has just interrupted the run, and needs no explanation.
-        return Err(CommandFailure::of_problems(
-            FailureKind::Interrupted,
-            Vec::new(),
-        ));
+        return Err(RunError::Interrupted(Vec::new()));
     }
     if report.is_complete() {
         return Ok(());
     }
 
-    let kind = if report.lost.is_empty() {
-        FailureKind::Failed
-    } else {
-        FailureKind::Unreachable
-    };
     let failed = report.failed.values().flatten().cloned();
     let problems = report.general.iter().cloned().chain(failed).collect();
-    Err(CommandFailure::of_problems(kind, problems))
+    if report.lost.is_empty() {
+        Err(RunError::Failed(problems))
+    } else {
+        Err(RunError::Unreachable(problems))
+    }
 }

@@ -22,11 +22,11 @@ mod recheck;
 mod verification_marker;
 
 use sdtd_host::lock::ClusterLock;
-use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::view::client_addresses::client_addresses;
+use sdtd_plan::client_addresses;
 
+use crate::error::RunError;
 use crate::prepare::{
     DriftPolicy, PackagePolicy, PreparedPlan, Request, RequestedAction, check_outage, prepare_plan,
 };
@@ -46,7 +46,7 @@ use failure_rollback::{ReplacedFiles, roll_back_failed_services};
 use follow_up::verify_change;
 use recheck::{RecheckedPlan, recheck_plan};
 
-/// How often a run plans again because the hosts have changed. One more change ends it.
+/// How often a run plans again because the hosts have changed. Further drift fails the run.
 const MAX_REPLANS: u32 = 3;
 
 /// Plans a request, and applies the plan if the operator agrees.
@@ -70,7 +70,7 @@ pub async fn apply_prepared(
     let mut replans = 0;
     loop {
         let session = prepared.continue_session(session);
-        // This future is large, and would be part of every caller's.
+        // This future is large. Without the box it would inflate every caller's future.
         let (new_plan, changes) = match Box::pin(attempt(&session, prepared, operator)).await {
             Attempt::Ended(outcome) => return outcome,
             Attempt::Outdated { new_plan, changes } => (new_plan, changes.join("; ")),
@@ -120,7 +120,7 @@ async fn attempt(
     match operator.confirm(confirmation).await {
         Ok(Answer::Yes) => {}
         Ok(Answer::No) => return Attempt::Ended(RunOutcome::Declined),
-        Err(failure) => return Attempt::Ended(RunOutcome::NotBegun(failure)),
+        Err(error) => return Attempt::Ended(RunOutcome::NotBegun(RunError::Operator(error))),
     }
 
     let cluster = prepared.observed.cluster.clone();
@@ -131,7 +131,9 @@ async fn attempt(
                 changes,
             }),
             RecheckedPlan::Valid(prepared) => {
-                operator.commit(&prepared.secrets)?;
+                operator
+                    .commit(&prepared.secrets)
+                    .map_err(RunError::Operator)?;
                 let session = prepared.continue_session(session);
                 Ok(Attempt::Ended(execute(&session, prepared, lock).await))
             }
@@ -148,7 +150,7 @@ async fn warn_of_outages(
     session: &Session,
     prepared: &mut PreparedPlan,
     operator: &dyn Operator,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     // Whoever stops or destroys instances wants them to be unavailable.
     if FollowUp::of_request(&prepared.request) == FollowUp::Nothing {
         return Ok(());
@@ -195,7 +197,7 @@ async fn execute(session: &Session, prepared: PreparedPlan, lock: &ClusterLock) 
         .await;
 
     if !report.is_complete() {
-        // Without the lock another run may be at work, which a rollback would undo.
+        // If the lock is lost, another run may be making changes, which a rollback would undo.
         let rollback = if follow_up == FollowUp::VerifyAndPlan && lock.loss_reason().is_none() {
             roll_back_failed_services(session, lock, &replaced, &mut report).await
         } else {

@@ -1,14 +1,14 @@
-//! Whoever has asked for a change, and decides about it.
+//! The interface to the person or program that requests a change and confirms its plan.
 
 use async_trait::async_trait;
 
-use sdtd_model::error::CommandFailure;
 use sdtd_plan_model::Plan;
 use sdtd_security::ClusterSecrets;
 
+use crate::error::OperatorError;
 use crate::prepare::OutagePolicy;
 
-/// The person or program that a change needs: at a terminal, behind the dashboard, or in a test.
+/// The person or program that confirms a change: at a terminal, behind the dashboard, or in a test.
 #[async_trait(?Send)]
 pub trait Operator {
     /// Shows a plan, with the edit of the inventory that belongs to it.
@@ -21,18 +21,18 @@ pub trait Operator {
     /// consent.
     fn has_edit(&self) -> bool;
 
-    /// Asks whether to go on with what was shown last.
+    /// Asks for confirmation of the plan that was shown last.
     ///
     /// # Errors
     /// When nobody is there to answer.
-    async fn confirm(&mut self, confirmation: Confirmation) -> Result<Answer, CommandFailure>;
+    async fn confirm(&mut self, confirmation: Confirmation) -> Result<Answer, OperatorError>;
 
     /// Saves the secrets and the edited inventory. It is called once, under the lock, right before
     /// the first step: from then on hosts depend on both.
     ///
     /// # Errors
     /// When either can't be saved. No host is changed then.
-    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), CommandFailure>;
+    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), OperatorError>;
 }
 
 /// What the operator is asked to agree to.
@@ -40,14 +40,14 @@ pub trait Operator {
 pub enum Confirmation {
     /// A plan, for which a yes is enough.
     Plan,
-    /// The removal of the whole cluster, to which nobody must agree by habit.
+    /// The removal of the whole cluster, which must not be confirmed out of habit.
     Destruction,
 }
 
 /// The operator's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// Go on.
+    /// Apply the plan.
     Yes,
     /// Change nothing.
     No,

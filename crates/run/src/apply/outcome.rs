@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use sdtd_host::host_problems;
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::{ClientAddress, InstanceSummary, Problem};
 use sdtd_model::id::ServiceName;
 use sdtd_plan_model::Plan;
 
+use crate::error::RunError;
 use crate::exec::ExecutionReport;
 use crate::prepare::{PreparedPlan, RequestedAction};
 
@@ -15,13 +15,13 @@ use crate::prepare::{PreparedPlan, RequestedAction};
 #[derive(Debug)]
 pub enum RunOutcome {
     /// No plan could be made.
-    NoPlan(CommandFailure),
+    NoPlan(RunError),
     /// The plan would have caused an outage to which nobody has agreed.
-    Refused(CommandFailure),
+    Refused(RunError),
     /// The operator said no.
     Declined,
-    /// Nobody could be asked, the cluster is locked, the plan is outdated, or the commit failed.
-    NotBegun(CommandFailure),
+    /// No operator could confirm, the cluster is locked, the plan is stale, or the commit failed.
+    NotBegun(RunError),
     /// Steps have failed, or the run was interrupted.
     Incomplete(Box<IncompleteRun>),
     /// All steps are done, or there were none.
@@ -44,7 +44,7 @@ pub struct IncompleteRun {
 pub struct CompleteRun {
     /// What was done; `None` if there was nothing to do.
     pub report: Option<ExecutionReport>,
-    /// How many things were up to date already.
+    /// How many files, units and other resources were already up to date.
     pub unchanged: usize,
     /// The changes that the plan has left for a later run.
     pub left: Vec<Problem>,
@@ -61,7 +61,7 @@ pub struct CompleteRun {
 /// The result of verifying a cluster after a change.
 #[derive(Debug)]
 pub enum Verification {
-    /// The request needs none, or nothing has changed since the last one.
+    /// The request needs no verification, or nothing has changed since the last verification.
     NotDue,
     /// All checks have passed, and a second plan is empty.
     Passed,
@@ -69,27 +69,27 @@ pub enum Verification {
     Inconclusive,
     /// Checks have failed. Each was reported as an event.
     Failed,
-    /// The run was interrupted before all checks had answered.
+    /// The run was interrupted before all checks had finished.
     Interrupted,
     /// The checks have passed, but this second plan is not empty.
     NotConverged(Box<Plan>),
     /// The checks have passed, but no second plan could be made.
-    NoSecondPlan(CommandFailure),
+    NoSecondPlan(RunError),
 }
 
 /// The rollback of services whose change has failed.
 #[derive(Debug)]
 pub struct AutomaticRollback {
-    /// The services.
+    /// The services to roll back.
     pub services: BTreeSet<ServiceName>,
-    /// How it has ended.
+    /// The result of the rollback.
     pub result: RollbackResult,
 }
 
 /// How an automatic rollback has ended.
 #[derive(Debug)]
 pub enum RollbackResult {
-    /// The earlier version runs again, by this plan.
+    /// This plan has restored the earlier version.
     Done(Plan),
     /// Steps of this plan have failed too.
     Incomplete(Plan),
@@ -99,7 +99,7 @@ pub enum RollbackResult {
     NoPlan,
 }
 
-/// The hosts that a run left out because they do not answer, each with its error.
+/// The hosts that a run left out because they are unreachable, each with its error.
 #[derive(Debug, Default)]
 pub struct SkippedHosts {
     /// Hosts of the inventory.
@@ -114,7 +114,7 @@ impl SkippedHosts {
         match prepared.request.action {
             // A job belongs to its engine, not to a host.
             RequestedAction::ChangeJob { .. } => Self::default(),
-            // No later run would clean these. A replaced host is known to be dead.
+            // No later run would clean up lost hosts. A replaced host is already known to be dead.
             RequestedAction::Destroy(_) => Self {
                 listed: host_problems(&observed.missing),
                 lost: (observed.lost.iter())

@@ -1,25 +1,25 @@
 //! Checks under the lock whether the hosts have changed since a plan was made.
 //!
 //! Minutes may have passed: the user has read the plan, packages were downloaded, or another run
-//! had the lock. No facts are young enough to go without this, since that run may have ended a
-//! moment ago.
+//! had the lock. Even very recent facts must be checked again, since that other run may have ended
+//! a moment ago.
 
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::records::drift::describe_drift;
+use sdtd_plan::describe_drift;
 
+use crate::error::RunError;
 use crate::fleet::host_state_paths;
 use crate::observe::observe_reachable;
 use crate::observed::Observed;
 use crate::prepare::{DriftPolicy, PackagePolicy, PreparedPlan, prepare_plan};
 use crate::session::Session;
 
-/// How many changes of a host are named.
-const NAMED: usize = 3;
+/// How many changes of a host the message lists.
+const MAX_LISTED_CHANGES: usize = 3;
 
 pub(super) enum RecheckedPlan {
     /// The same steps are still right. The facts may be newer.
@@ -36,7 +36,7 @@ pub(super) enum RecheckedPlan {
 pub(super) async fn recheck_plan(
     session: &Session,
     prepared: PreparedPlan,
-) -> Result<RecheckedPlan, CommandFailure> {
+) -> Result<RecheckedPlan, RunError> {
     let now = observe_reachable(&session.without_events()).await;
     let changes = describe_changes(&prepared.observed, &now);
     if changes.is_empty() {
@@ -49,7 +49,7 @@ pub(super) async fn recheck_plan(
         let problem = Problem::new(ErrorCode::PlanOutdated, cause)
             .with_log(changes)
             .with_help("run the same command again: it makes a new plan");
-        return Err(CommandFailure::new(FailureKind::Refused, problem));
+        return Err(RunError::refused(problem));
     }
 
     let by = prepare_plan(session, &prepared.request, PackagePolicy::Fetch).await?;
@@ -74,7 +74,10 @@ fn describe_changes(before: &Observed, now: &Observed) -> Vec<String> {
         let state_folder = state_paths.get(host).map(|paths| &paths.state);
         changes.retain(|change| Some(change) != state_folder);
         if !changes.is_empty() {
-            lines.push(format!("{host}: {}", join_first(changes, NAMED, ", ")));
+            lines.push(format!(
+                "{host}: {}",
+                join_first(changes, MAX_LISTED_CHANGES, ", ")
+            ));
         }
     }
     lines

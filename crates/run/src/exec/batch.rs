@@ -4,8 +4,9 @@ use std::time::Instant;
 
 use tracing::debug;
 
-use sdtd_host::step_script::HostStatePaths;
-use sdtd_host::{DISK_FULL, HostError, PackageUpload, RemoteHost, StepResult, remedy_for_message};
+use sdtd_host::{
+    DISK_FULL, HostError, HostStatePaths, PackageUpload, RemoteHost, StepResult, remedy_for_message,
+};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_packages::PackageArchive;
@@ -47,8 +48,8 @@ impl Executor {
         self.run_remaining_steps(&mut reporter, remote, state_paths, on_uploaded)
             .await?;
 
-        // If the host can't download a package, this machine does, and the batch goes on from that
-        // step. Once for each step, so that a package that does not help ends the loop.
+        // If the host can't download a package, this machine does, and the batch resumes at that
+        // step. Each step is retried once, so that the loop ends if the upload does not help.
         let mut fetched_for = None;
         while fetched_for != Some(reporter.done)
             && let Some(problem) = reporter.missing_package.take()
@@ -83,7 +84,7 @@ impl Executor {
         }
     }
 
-    /// Runs the steps that are not done yet. A failed step is no error: `reporter` notes it.
+    /// Runs the steps that are not done yet. A failed step is not an `Err`: `reporter` records it.
     async fn run_remaining_steps(
         &self,
         reporter: &mut StepReporter<'_>,
@@ -111,8 +112,8 @@ impl Executor {
 
         on_uploaded();
         remote
-            .run_steps(state_paths, first + 1, &steps, &mut |number, answer| {
-                reporter.record_step_result(number, answer);
+            .run_steps(state_paths, first + 1, &steps, &mut |number, result| {
+                reporter.record_step_result(number, result);
             })
             .await
             .map_err(|error| host_failure(&batch.host.to_string(), &error))
@@ -149,7 +150,7 @@ impl Executor {
         self.upload_file(batch, &what, upload, remote).await
     }
 
-    /// Uploads a file to the batch's host. The relay learns from it how fast this machine sends.
+    /// Uploads a file to the batch's host. The relay uses the upload to measure the uplink's speed.
     pub(super) async fn upload_file(
         &self,
         batch: &Batch,
@@ -196,17 +197,17 @@ struct StepReporter<'a> {
     began: Instant,
     /// How many steps are done.
     done: usize,
-    /// How many of them changed something.
+    /// How many steps have changed the host.
     changed: usize,
     /// Why a step failed.
     failed: Option<Problem>,
-    /// Whether it failed because the host is no longer as it was when the plan was made.
+    /// Whether the step failed because the host has changed since the plan was made.
     is_stale: bool,
     /// Set when an uploaded package was damaged or incomplete and must be sent again.
     resend: Option<Problem>,
     /// Set when the host can't download a package of its distribution.
     missing_package: Option<Problem>,
-    /// That package, downloaded by this machine, for the step that needs it.
+    /// The distribution package that this machine has downloaded for the current step.
     fetched_package: Option<PackageArchive>,
 }
 
@@ -227,14 +228,14 @@ impl<'a> StepReporter<'a> {
         }
     }
 
-    /// Steps are numbered from 1. One that gets a second attempt has no event yet.
-    fn record_step_result(&mut self, number: usize, answer: StepResult) {
+    /// Steps are numbered from 1. A step that will be retried emits no event yet.
+    fn record_step_result(&mut self, number: usize, result: StepResult) {
         let batch = self.batch;
         let Some(step) = number.checked_sub(1).and_then(|n| batch.steps.get(n)) else {
             return;
         };
 
-        let outcome = match answer {
+        let outcome = match result {
             StepResult::Changed => Outcome::Changed,
             StepResult::Ok => Outcome::unchanged_ok(),
             StepResult::Resend(lines) => {
@@ -307,7 +308,7 @@ fn failed_step_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem 
         .with_log(log)
 }
 
-/// `who` begins the message. A host that was out of reach needs no repair, only another run.
+/// `who` is the message's prefix. An unreachable host needs no repair, only a retry of the run.
 pub(super) fn host_failure(who: &str, error: &HostError) -> BatchFailure {
     BatchFailure {
         problem: Problem::new(error.code(), format!("{who}: {error}"))

@@ -1,9 +1,9 @@
 //! Runs the waves of a plan, each as soon as the waves before it are done.
 //!
-//! 1. A failure stops only what depends on it: the waves that name its wave in `after`, and the
-//!    batches on its host of those that name it in `after_on_host`.
+//! 1. A failure stops only what depends on it: the waves that name its wave in `after`, and, on the
+//!    failed host, the batches of the waves that name it in `after_on_host`.
 //! 2. Every wave, batch and upload is marked as ended, even if it is skipped or its task panics.
-//!    Otherwise those that wait for it would wait forever.
+//!    Otherwise the tasks that depend on it would wait forever.
 //! 3. An interruption starts nothing new, and lets running batches end.
 
 use std::collections::{BTreeMap, HashMap};
@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tracing::debug;
+use tracing::{Instrument, debug, debug_span};
 
 use sdtd_driver::{DriverRequest, ServiceDriver};
+use sdtd_host::host_span;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan_model::job_model::JobChange;
-use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Wave};
+use sdtd_plan_model::{Batch, InstanceView, JobChange, Plan, ResourceChange, Wave};
 
 use super::connectors::apply_connector_change;
 use crate::exec::progress_pace::ProgressPace;
@@ -31,7 +31,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The end of a wave, a batch or an upload, for which any number of tasks can wait.
 struct Completion {
-    /// `None` until it ends, then whether it succeeded.
+    /// `None` while the work is pending, then whether it has succeeded.
     state: watch::Sender<Option<bool>>,
 }
 
@@ -124,7 +124,7 @@ impl CompletionTracker {
         true
     }
 
-    /// Waits for those of the wave's batches before batch `n` that are on the same host.
+    /// Waits for the wave's earlier batches on the same host as batch `n`.
     async fn wait_for_earlier_batches(&self, wave: &Wave, index: usize, n: usize) {
         let host = &wave.batches[n].host;
         for batch in wave.batches[..n].iter().filter(|batch| &batch.host == host) {
@@ -194,10 +194,12 @@ impl Executor {
         let mut tasks = JoinSet::new();
         let mut waves_by_task = HashMap::new();
         for index in 0..plan.waves.len() {
+            let span = debug_span!("wave", title = plan.waves[index].title);
             let this = Arc::clone(self);
             let plan = Arc::clone(plan);
             let completion = Arc::clone(&completion);
-            let task = tasks.spawn(async move { this.run_wave(&plan, index, &completion).await });
+            let run = async move { this.run_wave(&plan, index, &completion).await };
+            let task = tasks.spawn(run.instrument(span));
             waves_by_task.insert(task.id(), index);
         }
 
@@ -298,7 +300,7 @@ impl Executor {
         Outcome::Changed
     }
 
-    /// Runs a wave's batches on all hosts at once, and returns how many failed.
+    /// Runs a wave's batches on all hosts concurrently, and returns how many failed.
     ///
     /// Readiness is awaited only when all batches have run: instances that start together may need
     /// each other to become ready.
@@ -309,17 +311,18 @@ impl Executor {
         completion: &Arc<CompletionTracker>,
     ) -> usize {
         let mut tasks = JoinSet::new();
-        for n in 0..plan.waves[index].batches.len() {
+        for (n, batch) in plan.waves[index].batches.iter().enumerate() {
             let this = Arc::clone(self);
             let plan = Arc::clone(plan);
             let completion = Arc::clone(completion);
-            tasks.spawn(async move {
+            let run = async move {
                 let wave = &plan.waves[index];
                 let batch = &wave.batches[n];
                 completion.wait_for_earlier_batches(wave, index, n).await;
                 this.run_batch_in_turn(wave, index, batch, &completion)
                     .await
-            });
+            };
+            tasks.spawn(run.instrument(host_span(&batch.host)));
         }
         let failed = count_failures(tasks).await;
 
@@ -333,12 +336,13 @@ impl Executor {
             let this = Arc::clone(self);
             let plan = Arc::clone(plan);
             let completion = Arc::clone(completion);
-            tasks.spawn(async move {
+            let run = async move {
                 let wave = &plan.waves[index];
                 let batch = &wave.batches[n];
                 let ready = this.wait_for_batch_ready(wave, batch).await;
                 this.record_readiness(batch, ready, &completion)
-            });
+            };
+            tasks.spawn(run.instrument(host_span(&batch.host)));
         }
         failed + count_failures(tasks).await
     }
@@ -458,7 +462,7 @@ impl Executor {
 
     /// Applies a wave's driver changes, and returns how many failed.
     ///
-    /// A role's wave ends at the first failure, and at an interruption, which counts as one.
+    /// A role's wave ends at the first failure, and at an interruption, which counts as a failure.
     async fn apply_resource_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.resources {
@@ -506,7 +510,7 @@ impl Executor {
     }
 
     /// Applies a wave's job changes in order, and returns how many failed. An interruption counts
-    /// as one.
+    /// as a failure.
     async fn apply_job_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.jobs {
@@ -535,7 +539,7 @@ impl Executor {
     }
 
     /// Applies a wave's connector changes in order, and returns how many failed. An interruption
-    /// counts as one.
+    /// counts as a failure.
     async fn apply_connector_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.connectors {
@@ -579,8 +583,8 @@ impl Executor {
 
     /// Applies a driver's change, and reports its progress.
     ///
-    /// An interruption ends the wait only if the driver reports progress: such a change goes on in
-    /// the service without sdtd. Any other is awaited.
+    /// An interruption ends the wait only if the driver reports progress: such a change continues
+    /// in the service without sdtd. Any other change is awaited.
     async fn apply_with_progress(
         &self,
         wave: &Wave,
@@ -657,8 +661,8 @@ mod tests {
             roots: BTreeMap::new(),
             verify: Vec::new(),
         };
-        // The first wave panics, since it comes after one that does not exist. The second waits for
-        // it.
+        // The first wave panics, since it depends on a wave that does not exist. The second wave
+        // depends on the first.
         let waves = [99, 0].map(|earlier| Wave {
             after: vec![earlier],
             ..Wave::default()

@@ -1,4 +1,4 @@
-//! Has a service's agent change its connectors. See `docs/design/connectors.md`.
+//! Changes a service's connectors through its agent. See `docs/design/connectors.md`.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use tracing::debug;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::retry::Retry;
-use sdtd_plan_model::connector_model::{ConnectorAction, ConnectorChange};
+use sdtd_plan_model::{ConnectorAction, ConnectorChange};
 
 use crate::jobs::HookAgent;
 use crate::verify::Prober;
 
 /// How long a change waits for a worker, before `--patience` multiplies it.
-const WORKER_START: Duration = Duration::from_secs(90);
+const WORKER_START_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Makes a change, and returns what the agent says about its result.
+/// Applies a change, and returns the agent's description of the result.
 pub(super) async fn apply_connector_change(
     prober: &Prober,
     change: &ConnectorChange,
@@ -25,10 +25,10 @@ pub(super) async fn apply_connector_change(
     let mut request = json!(change.action);
     request["patience"] = prober.patience.into();
 
-    let answer = async {
-        // After a boot the workers run, and so need no step, but may not answer yet.
+    let response = async {
+        // After a boot the workers run, and so need no step, but may not respond yet.
         let mut retry = Retry::new("a worker that answers", Duration::from_secs(2))
-            .within(WORKER_START * prober.patience);
+            .within(WORKER_START_TIMEOUT * prober.patience);
         let mut agent = loop {
             match HookAgent::start(prober, &change.service, &change.agent).await {
                 Ok(agent) => break agent,
@@ -38,7 +38,7 @@ pub(super) async fn apply_connector_change(
         };
         agent.exchange(&request).await
     };
-    answer.await.map_err(|problem| {
+    response.await.map_err(|problem| {
         let subject = match &change.action {
             ConnectorAction::Put { name, .. } => format!("connector {name}"),
             ConnectorAction::KeepOnly { .. } => "the removal of connectors".to_owned(),

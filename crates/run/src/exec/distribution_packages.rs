@@ -7,20 +7,19 @@ use tracing::debug;
 use sdtd_host::{PackageUpload, RemoteHost};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
-use sdtd_packages::apt::{AptSystem, DESCRIBE_HOST_SCRIPT};
-use sdtd_packages::{PackageArchive, PackageProgress};
+use sdtd_packages::{AptSystem, DESCRIBE_HOST_SCRIPT, PackageArchive, PackageProgress};
 use sdtd_plan_model::{Batch, Step};
 
 use crate::exec::BatchFailure;
 use crate::exec::Executor;
 use crate::exec::batch::host_failure;
 
-/// The longest that a host may take to describe its packages.
-const WITHIN: Duration = Duration::from_secs(60);
+/// How long a host may take to describe its packages.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Executor {
     /// Downloads to this machine the package that the host could not get for step `n`. `refused` is
-    /// what the host said.
+    /// the host's own download error.
     pub(super) async fn fetch_for_host(
         &self,
         batch: &Batch,
@@ -36,7 +35,7 @@ impl Executor {
         // Only the host knows its release and its mirrors.
         let mut lines = Vec::new();
         remote
-            .run_script(DESCRIBE_HOST_SCRIPT, WITHIN, &mut |line| {
+            .run_script(DESCRIBE_HOST_SCRIPT, DESCRIBE_TIMEOUT, &mut |line| {
                 lines.push(line.to_owned())
             })
             .await
@@ -70,8 +69,8 @@ impl Executor {
         Ok(artifact)
     }
 
-    /// Uploads what [`Executor::fetch_for_host`] got, and changes the step so that it installs that
-    /// file.
+    /// Uploads the archive from [`Executor::fetch_for_host`], and changes the step so that it
+    /// installs this archive.
     pub(super) async fn upload_fetched_package(
         &self,
         batch: &Batch,

@@ -1,8 +1,8 @@
 //! Chooses the lines of a service's log that explain why it does not work.
 //!
-//! Errors come first, then warnings, each once and the newest ones. Only a log without any is shown
-//! from its end. Lines that sdtd's own probes cause are left out, as are stack frames, except the
-//! innermost ones of Python.
+//! The newest distinct errors come first, then warnings. A log without either is shown by its tail.
+//! Lines that sdtd's own probes cause are left out, as are stack frames, except the innermost
+//! frames of a Python traceback.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +10,17 @@ use regex_lite::Regex;
 
 use sdtd_model::text_for_people::without_digits;
 
-/// The most characters of a line that are shown.
-const WIDTH: usize = 400;
+/// The number of characters at which a line is truncated.
+const MAX_LINE_CHARS: usize = 400;
 /// How many lines of a stack trace are shown with the message above it: only those with exceptions.
-const EXCEPTIONS: usize = 2;
+const MAX_EXCEPTION_LINES: usize = 2;
 /// How many characters of a line are searched for its level.
-const LEVEL_WITHIN: usize = 120;
+const LEVEL_SEARCH_CHARS: usize = 120;
 
 /// The end of the first line of a traceback of Python.
 const TRACEBACK: &str = "Traceback (most recent call last):";
 /// How many of the last lines of such a traceback are shown.
-const TRACEBACK_LINES: usize = 8;
+const MAX_TRACEBACK_LINES: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LogSeverity {
@@ -40,22 +40,22 @@ impl<'a> LogMessage<'a> {
         self.lines[0].ends_with(TRACEBACK)
     }
 
-    /// The first line, then the end of a Python traceback, or else the lines that name exceptions.
     fn matches_any(&self, patterns: &[Regex]) -> bool {
         self.lines
             .iter()
             .any(|line| patterns.iter().any(|pattern| pattern.is_match(line)))
     }
 
+    /// The first line, then the end of a Python traceback, or else the lines that name exceptions.
     fn lines_to_show(&self) -> Vec<&'a str> {
         let mut rest = self.lines[1..].to_vec();
         if self.is_traceback() {
             // These frames are those of Python's own import machinery.
             rest.retain(|line| !line.contains("File \"<frozen "));
-            rest.drain(..rest.len().saturating_sub(TRACEBACK_LINES));
+            rest.drain(..rest.len().saturating_sub(MAX_TRACEBACK_LINES));
         } else {
             rest.retain(|line| names_exception(line));
-            rest.truncate(EXCEPTIONS);
+            rest.truncate(MAX_EXCEPTION_LINES);
         }
         rest.insert(0, self.lines[0]);
         rest
@@ -70,23 +70,23 @@ pub fn compile_patterns(patterns: &[String]) -> Vec<Regex> {
     compiled.filter_map(Result::ok).collect()
 }
 
-/// Selects up to `most` lines of a log. A message is left out whole if one of its lines matches
-/// `probe_lines`.
+/// Selects up to `max_lines` lines of a log. A whole message is left out if one of its lines
+/// matches `probe_lines`.
 #[must_use]
-pub fn select_log_lines(log: &[String], probe_lines: &[Regex], most: usize) -> Vec<String> {
+pub fn select_log_lines(log: &[String], probe_lines: &[Regex], max_lines: usize) -> Vec<String> {
     let mut messages = group_into_messages(log);
     messages.retain(|message| !message.matches_any(probe_lines));
 
     let mut chosen = Vec::new();
     for severity in [LogSeverity::Error, LogSeverity::Warning] {
         let alike = messages.iter().filter(|m| m.severity == severity);
-        let room = most.saturating_sub(chosen.len());
+        let room = max_lines.saturating_sub(chosen.len());
         chosen.extend(newest_distinct_lines(&alike.collect::<Vec<_>>(), room));
     }
 
     if chosen.is_empty() {
         let lines: Vec<&str> = messages.iter().flat_map(|m| m.lines.clone()).collect();
-        let last = &lines[lines.len().saturating_sub(most)..];
+        let last = &lines[lines.len().saturating_sub(max_lines)..];
         chosen.extend(last.iter().map(|line| shorten_line(line)));
     }
     chosen
@@ -149,7 +149,7 @@ pub fn is_error_line(line: &str) -> bool {
 fn find_severity(line: &str) -> Option<LogSeverity> {
     let end = line
         .char_indices()
-        .nth(LEVEL_WITHIN)
+        .nth(LEVEL_SEARCH_CHARS)
         .map_or(line.len(), |(at, _)| at);
     let mut words_of_line = line[..end].split(|c: char| !c.is_ascii_alphanumeric());
     words_of_line.find_map(|word| match word {
@@ -169,12 +169,12 @@ fn names_exception(line: &str) -> bool {
     !is_frame && words_of_line.any(|word| word.ends_with("Exception") || word.ends_with("Error"))
 }
 
-/// Returns them in the log's order. Messages that differ only in digits, such as their time, count
-/// once.
-fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<String> {
+/// Returns the lines of the newest messages, in the log's order. Messages that differ only in
+/// digits, such as their timestamp, are deduplicated.
+fn newest_distinct_lines(messages: &[&LogMessage<'_>], max_lines: usize) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut chosen = Vec::new();
-    let mut room = most;
+    let mut room = max_lines;
     for message in messages.iter().rev() {
         let lines = message.lines_to_show();
         let key: Vec<String> = lines.iter().map(|line| without_digits(line)).collect();
@@ -190,7 +190,7 @@ fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<Strin
 }
 
 fn shorten_line(line: &str) -> String {
-    match line.char_indices().nth(WIDTH) {
+    match line.char_indices().nth(MAX_LINE_CHARS) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line.to_owned(),
     }
@@ -200,18 +200,18 @@ fn shorten_line(line: &str) -> String {
 mod tests {
     use super::*;
 
-    fn choose(log: &str, most: usize) -> Vec<String> {
+    fn choose(log: &str, max_lines: usize) -> Vec<String> {
         let log: Vec<String> = log.lines().map(str::to_owned).collect();
         let probes = [
             "Processing [a-z]{4} command from",
             "Unable to read additional data",
         ];
         let probes = compile_patterns(&probes.map(str::to_owned));
-        select_log_lines(&log, &probes, most)
+        select_log_lines(&log, &probes, max_lines)
     }
 
     #[test]
-    fn errors_come_first_then_warnings_and_each_once() {
+    fn errors_precede_warnings_and_are_deduplicated() {
         let log = "\
 10:00:00 WARN cannot open channel to 2
 10:00:01 ERROR unexpected exception, exiting abnormally
@@ -233,7 +233,7 @@ Caused by: java.nio.AccessDeniedException: /data
     }
 
     #[test]
-    fn what_probes_cause_is_left_out_with_its_stack_trace() {
+    fn probe_noise_is_dropped_with_its_stack_trace() {
         let log = "\
 1 INFO binding to port
 2 INFO Processing srvr command from /127.0.0.1:4000
@@ -263,7 +263,7 @@ EndOfStreamException: Unable to read additional data from client
     }
 
     #[test]
-    fn an_error_without_a_level_counts() {
+    fn error_without_a_log_level_is_selected() {
         let log = "starting\nError: Could not find or load main class Main\nbye";
         assert_eq!(
             choose(log, 1),

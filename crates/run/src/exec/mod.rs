@@ -1,7 +1,7 @@
 //! Executes a plan, and makes no choices of its own.
 //!
 //! Every wave is a task that waits for the waves it names. Inside a wave the hosts work
-//! independently, as many at once as `--forks` allows. A wave with a width goes through its batches
+//! independently, with at most `--forks` in parallel. A wave with a width goes through its batches
 //! in turns, each behind its gate.
 //!
 //! Only these things are decided while the plan runs, since they can't be known before:
@@ -18,7 +18,7 @@ mod batch;
 mod completion;
 mod connectors;
 mod distribution_packages;
-pub mod log_excerpt;
+pub(crate) mod log_excerpt;
 mod progress_pace;
 mod readiness;
 mod relay;
@@ -30,9 +30,10 @@ use std::sync::Arc;
 
 use tokio::sync::{Mutex, Semaphore};
 
+pub use log_excerpt::{compile_patterns, is_error_line, select_log_lines};
 pub use relay::{PackageRelay, RelayPolicy};
 
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::HostStatePaths;
 use sdtd_model::StopSignal;
 use sdtd_model::event::Problem;
 use sdtd_model::event_sink::EventSink;
@@ -53,11 +54,11 @@ pub struct Executor {
     pub packages: BTreeMap<String, PathBuf>,
     /// Downloads distribution packages for hosts that can't do it themselves.
     pub package_cache: Arc<PackageCache>,
-    /// Where events go.
+    /// The sink for progress events.
     pub events: EventSink,
-    /// How many hosts may be changed at once.
+    /// Limits how many hosts are changed concurrently.
     pub forks: Arc<Semaphore>,
-    /// Locked during a rolling change: two roles never have a member down at once.
+    /// Locked during a rolling change: two roles never have a member down simultaneously.
     pub rolls: Arc<Mutex<()>>,
     /// Lets hosts pass packages on to each other; `None`: this machine uploads all of them.
     pub relay: Option<Arc<PackageRelay>>,
@@ -114,7 +115,7 @@ impl From<Problem> for BatchFailure {
 pub struct ExecutionReport {
     /// How many steps changed something, by host.
     pub changed: BTreeMap<HostName, usize>,
-    /// What failed, by host.
+    /// The failures, by host.
     pub failed: BTreeMap<HostName, Vec<Problem>>,
     /// The instances whose steps failed, or that did not become ready.
     pub failed_instances: BTreeSet<InstanceId>,

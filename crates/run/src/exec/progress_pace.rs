@@ -8,12 +8,12 @@ use sdtd_driver::ChangeProgress;
 use sdtd_model::event::Problem;
 
 /// How long a change may make no progress before the user is warned.
-const SLOW: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct ProgressPace {
     /// The lowest number of remaining bytes so far.
     lowest_remaining: Option<u64>,
-    /// When that number was reached.
+    /// When `lowest_remaining` was reached.
     since: Instant,
     has_warned: bool,
 }
@@ -28,7 +28,7 @@ impl ProgressPace {
     }
 
     /// Returns the driver's warning, once, if the remaining bytes have not reached a new low for
-    /// [`SLOW`]. They may also rise, since clients go on writing.
+    /// [`STALL_TIMEOUT`]. They may also rise, since clients keep writing.
     pub(super) fn note_progress(&mut self, now: &ChangeProgress) -> Option<Problem> {
         let left = now.remaining_bytes.filter(|left| *left > 0)?;
         if self.lowest_remaining.is_none_or(|least| left < least) {
@@ -36,7 +36,7 @@ impl ProgressPace {
             self.since = Instant::now();
         }
 
-        if self.has_warned || self.since.elapsed() < SLOW {
+        if self.has_warned || self.since.elapsed() < STALL_TIMEOUT {
             return None;
         }
         let slow = now.stalled_problem.clone()?;
@@ -51,33 +51,37 @@ mod tests {
 
     use super::*;
 
-    /// When it is told of, in steps of 5 s.
-    async fn told_at(left: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
+    /// Reports progress every 5 s, and returns the seconds at which a warning is emitted.
+    async fn warning_times(left: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
         let mut pace = ProgressPace::new();
-        let mut told = Vec::new();
+        let mut warnings = Vec::new();
         for n in 0..60 {
             let now = ChangeProgress {
                 remaining_bytes: left(n),
                 stalled_problem: Some(Problem::new(ErrorCode::MoveTooSlow, "slow")),
                 ..ChangeProgress::default()
             };
-            told.extend(pace.note_progress(&now).map(|_| n * 5));
+            warnings.extend(pace.note_progress(&now).map(|_| n * 5));
             tokio::time::advance(Duration::from_secs(5)).await;
         }
-        told
+        warnings
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_does_not_become_less_is_told_of_once() {
+    async fn stalled_progress_causes_one_warning() {
         let never: Vec<u64> = Vec::new();
-        let faster = told_at(|n| Some(1000 + n)).await;
+        let faster = warning_times(|n| Some(1000 + n)).await;
         assert_eq!(faster, [60], "writers are faster");
-        assert_eq!(told_at(|_| Some(1000)).await, [60], "nothing goes on");
-        assert_eq!(told_at(|n| Some(1000 - n)).await, never, "however slowly");
-        let both = told_at(|n| Some(1000 + n % 7 - n / 7 * 20)).await;
+        assert_eq!(warning_times(|_| Some(1000)).await, [60], "nothing goes on");
+        assert_eq!(
+            warning_times(|n| Some(1000 - n)).await,
+            never,
+            "however slowly"
+        );
+        let both = warning_times(|n| Some(1000 + n % 7 - n / 7 * 20)).await;
         assert_eq!(both, never, "up and down, and less in the end");
-        assert_eq!(told_at(|_| None).await, never, "nobody knows");
-        let later = told_at(|n| Some(if n < 20 { 1000 - n } else { 2000 })).await;
+        assert_eq!(warning_times(|_| None).await, never, "nobody knows");
+        let later = warning_times(|n| Some(if n < 20 { 1000 - n } else { 2000 })).await;
         assert_eq!(later, [155], "a minute after the least, which was at 95 s");
     }
 }

@@ -22,32 +22,32 @@ use crate::verify::repair_advice;
 
 /// The first pause between two probes. It grows with the time that was waited, since services log
 /// each probe.
-pub(super) const PAUSE: Duration = Duration::from_millis(150);
+pub(super) const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(150);
 /// The first pause between two attempts to connect to a port, which cost next to nothing.
-const KNOCK: Duration = Duration::from_millis(50);
+const MIN_TCP_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest pause between two probes.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// A pause is the time that was waited so far, divided by this.
-const PAUSE_PART: u32 = 20;
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between two probes is the time waited so far, divided by this.
+const BACKOFF_DIVISOR: u32 = 20;
 /// The pause between two reports of what is waited for.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a unit must fail before it counts as dead.
 ///
-/// A broker that was killed finds its old registration in the way for one session timeout, ends
-/// because of it, and starts properly the next time.
+/// A killed broker's old registration remains for one session timeout. The restarted broker exits
+/// because of it, and the next restart succeeds.
 const DEAD_AFTER: Duration = Duration::from_secs(25);
-/// The pause between two looks at a unit. Each costs its host a shell, while a starting service
-/// needs the CPU.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// How long a hook must say that waiting won't help before that is believed. Right after a start,
-/// it can still see the state from before.
+/// The pause between two polls of a unit's state. Each poll starts a shell on the host, while a
+/// starting service needs the CPU.
+const UNIT_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a hook must keep reporting `Broken` before the wait fails. Right after a start, the
+/// hook may still see stale state.
 const BROKEN_AFTER: Duration = Duration::from_secs(20);
 /// systemd's state of a unit that has not run its command yet, or waits to be restarted.
-const STARTS: &str = "activating";
+const STATE_ACTIVATING: &str = "activating";
 /// How many log lines are shown with a failure.
 const LOG_LINES: usize = 15;
-/// How much of the log from before a wait is read: its service was started a moment earlier.
-const BEFORE_WAIT: Duration = Duration::from_secs(30);
+/// How far before the start of a wait the log is read, since the service was started earlier.
+const LOG_LOOKBACK: Duration = Duration::from_secs(30);
 const REPAIR_FIRST: &str =
     "repair this first (`sdtd status` shows the cluster), then run the same command again";
 
@@ -55,8 +55,8 @@ impl Executor {
     /// Waits until these probes allow stopping an instance.
     ///
     /// # Errors
-    /// `GateClosed`, with the last answer: if a probe is broken, a member of the role is dead or
-    /// unreachable, the time is up, or the run is interrupted.
+    /// `GateClosed`, with the last probe result: if a probe is broken, a member of the role is
+    /// dead or unreachable, the time is up, or the run is interrupted.
     pub(super) async fn wait_for_gate(
         &self,
         wave: &Wave,
@@ -101,11 +101,11 @@ impl Executor {
             if dead.is_some() || deadline.is_expired() || self.is_stopped() {
                 return Err(self.closed_gate_problem(member, &why, dead).await);
             }
-            tokio::time::sleep(deadline.next_pause(PAUSE)).await;
+            tokio::time::sleep(deadline.next_pause(MIN_PROBE_INTERVAL)).await;
         }
     }
 
-    /// Returns the first answer that is not yes, or yes if all probes hold.
+    /// Returns the first probe result that is not `Yes`, or `Yes` if all probes pass.
     pub(super) async fn probe_all(&self, probes: &[Probe], member: &InstanceView) -> ProbeAnswer {
         for probe in probes {
             let answer = self.prober.probe_instance(probe, member).await;
@@ -166,7 +166,11 @@ impl Executor {
         let mut wait = ReadinessWait::of_wave(wave);
         for probe in &wave.ready {
             let is_port = matches!(probe, Probe::Tcp(_));
-            let pause = if is_port { KNOCK } else { PAUSE };
+            let pause = if is_port {
+                MIN_TCP_PROBE_INTERVAL
+            } else {
+                MIN_PROBE_INTERVAL
+            };
             let run_probe = || async {
                 match self.prober.probe_instance(probe, member).await {
                     // A quorum without a majority, for example, heals when the others start.
@@ -195,13 +199,15 @@ impl Executor {
         let mut wait = ReadinessWait::of_wave(wave);
         let probe_unit = || async {
             match self.fetch_unit_state(member).await {
-                Some(unit) if unit.active && unit.state != STARTS => ProbeAnswer::Yes(None),
+                Some(unit) if unit.active && unit.state != STATE_ACTIVATING => {
+                    ProbeAnswer::Yes(None)
+                }
                 Some(unit) => ProbeAnswer::NotYet(format!("its unit is {}", unit.state)),
                 None => ProbeAnswer::NotYet("its host does not answer".to_owned()),
             }
         };
         let log = AnswerLog::new(member, "ready: its unit runs".to_owned());
-        self.poll_until_yes(wave, member, &mut wait, PAUSE, log, probe_unit)
+        self.poll_until_yes(wave, member, &mut wait, MIN_PROBE_INTERVAL, log, probe_unit)
             .await
     }
 
@@ -240,20 +246,20 @@ impl Executor {
 
             if unit_watch.is_due() && self.check_unit_failure(unit_watch, member).await {
                 let cause = format!("{} crashes at start", member.id);
-                let since = Some(deadline.elapsed() + BEFORE_WAIT);
+                let since = Some(deadline.elapsed() + LOG_LOOKBACK);
                 return Err(self
                     .problem_with_log(member, ErrorCode::InstanceDied, cause, since)
                     .await);
             }
 
             if wave.width.is_none() && self.is_stopped() {
-                // It may be waiting for an instance that the interrupted run no longer starts.
+                // The instance may be waiting for a peer that the interrupted run won't start.
                 return Ok(());
             }
 
             if deadline.is_expired() {
                 let cause = format!("{} is not ready after {} s: {why}", member.id, wave.within);
-                let since = Some(deadline.elapsed() + BEFORE_WAIT);
+                let since = Some(deadline.elapsed() + LOG_LOOKBACK);
                 let mut problem = self
                     .problem_with_log(member, ErrorCode::InstanceNotReady, cause, since)
                     .await;
@@ -290,7 +296,7 @@ impl Executor {
         unit_watch: &mut FailingUnitWatch,
         member: &InstanceView,
     ) -> bool {
-        unit_watch.last_look = Some(Instant::now());
+        unit_watch.last_poll = Some(Instant::now());
         let Some(unit) = self.fetch_unit_state(member).await else {
             return false;
         };
@@ -317,12 +323,12 @@ impl Executor {
         false
     }
 
-    /// Returns `None` if the host does not answer.
+    /// Returns `None` if the host does not respond.
     pub(super) async fn fetch_unit_state(&self, member: &InstanceView) -> Option<UnitFact> {
         let state_paths = self.state_paths.get(&member.id.host)?;
         let request = FactsRequest {
             state: state_paths.state.clone(),
-            // A look at one unit needs no list of the host's packages.
+            // Polling one unit needs no list of the host's packages.
             store: "/nonexistent".to_owned(),
             units: [member.unit.clone()].into(),
             pidfiles: state_paths.pidfiles,
@@ -338,7 +344,7 @@ impl Executor {
         Some(facts.units.remove(&member.unit).unwrap_or_default())
     }
 
-    /// A failure is only logged: the next look at the unit finds it.
+    /// A failure is only logged: the next poll finds the unit still inactive.
     async fn start_unit(&self, member: &InstanceView) {
         let (Some(state_paths), Some(remote)) = (
             self.state_paths.get(&member.id.host),
@@ -393,10 +399,10 @@ impl Executor {
 }
 
 fn pause_between_probes(waited: Duration, shortest: Duration) -> Duration {
-    (waited / PAUSE_PART).clamp(shortest, LONGEST_PAUSE)
+    (waited / BACKOFF_DIVISOR).clamp(shortest, MAX_PROBE_INTERVAL)
 }
 
-/// Writes the answers of a repeated probe to the debug log, each only if it differs from the last.
+/// Writes the result of a repeated probe to the debug log whenever it changes.
 struct AnswerLog<'a> {
     instance: &'a InstanceId,
     probe: String,
@@ -420,7 +426,7 @@ impl<'a> AnswerLog<'a> {
     }
 }
 
-/// The beginning and the deadline of a wait, and when the user was last told about it.
+/// The beginning and the deadline of a wait, and the time of its last progress report.
 pub(super) struct WaitDeadline {
     began: Instant,
     until: Instant,
@@ -474,16 +480,16 @@ impl ReadinessWait {
     }
 }
 
-/// Remembers since when an instance's unit has been failing, and when it was last looked at.
+/// Remembers since when an instance's unit has been failing, and when it was last polled.
 #[derive(Default)]
 struct FailingUnitWatch {
-    last_look: Option<Instant>,
+    last_poll: Option<Instant>,
     failing_since: Option<Instant>,
 }
 
 impl FailingUnitWatch {
-    /// The first look is not due at once, so an instance that starts quickly costs none.
+    /// The first poll is delayed by one interval, so an instance that starts quickly needs no poll.
     fn is_due(&mut self) -> bool {
-        self.last_look.get_or_insert_with(Instant::now).elapsed() >= LOOK_EVERY
+        self.last_poll.get_or_insert_with(Instant::now).elapsed() >= UNIT_POLL_INTERVAL
     }
 }

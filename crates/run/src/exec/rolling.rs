@@ -4,26 +4,27 @@
 //! 2. Instances that serve no clients go first, behind a gate of their own. They are awaited
 //!    together, since they may need each other to become ready.
 //! 3. Each further turn begins with an open gate, and ends when its instances are ready.
-//! 4. Who goes last, such as a leader, is asked again before each turn.
+//! 4. Which instance must go last, such as a leader, is probed again before each turn.
 //! 5. The first failure ends the wave.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::Instant;
-use tracing::debug;
+use tracing::{Instrument, debug};
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::UnhealthyRestartSpec;
+use sdtd_host::host_span;
 use sdtd_plan_model::{Batch, InstanceView, Plan, Wave};
 
 use crate::exec::Executor;
 
 use super::completion::CompletionTracker;
-use super::readiness::{PAUSE, WaitDeadline};
+use super::readiness::{MIN_PROBE_INTERVAL, WaitDeadline};
 
 /// How long an instance must serve no clients before it counts as unhealthy.
-const SILENT: Duration = Duration::from_secs(20);
+const UNHEALTHY_AFTER: Duration = Duration::from_secs(20);
 
 /// The instances that serve no clients, and so are changed first.
 struct UnhealthyInstances<'a> {
@@ -49,7 +50,7 @@ struct RollingWave<'a> {
 
 impl Executor {
     /// Changes a wave's instances in turns, and returns how many failed. An interruption that
-    /// leaves some unchanged counts as one.
+    /// leaves instances unchanged counts as one failure.
     pub(super) async fn run_rolling_wave(
         &self,
         plan: &Plan,
@@ -90,7 +91,7 @@ impl Executor {
         usize::from(!left.is_empty())
     }
 
-    /// Returns how many failed.
+    /// Returns how many instances failed.
     async fn change_unhealthy_instances(
         &self,
         rolling: RollingWave<'_>,
@@ -157,7 +158,7 @@ impl Executor {
 
     /// Returns `first`, whose gate is open already, and the batches that may be down with it.
     ///
-    /// Their gates are asked once and not waited for: an instance that can't join gets a later
+    /// Their gates are probed once and not waited for: an instance that can't join gets a later
     /// turn.
     async fn find_batches_for_turn<'a>(
         &self,
@@ -223,6 +224,7 @@ impl Executor {
         let done = match gate {
             Ok(()) => {
                 self.run_batch_in_turn(rolling.wave, rolling.index, batch, rolling.completion)
+                    .instrument(host_span(&batch.host))
                     .await
             }
             Err(problem) => {
@@ -235,7 +237,7 @@ impl Executor {
         done
     }
 
-    /// Returns how many did not become ready.
+    /// Returns how many instances did not become ready.
     async fn wait_until_batches_ready(&self, rolling: RollingWave<'_>, begun: &[&Batch]) -> usize {
         let ready = begun
             .iter()
@@ -278,7 +280,7 @@ impl Executor {
     }
 
     /// Waits for the instances of `left` to serve clients, and returns those that still don't after
-    /// [`SILENT`]. Instances that are still starting get more time, up to the wave's deadline.
+    /// [`UNHEALTHY_AFTER`]. Instances that are starting get more time, up to the wave's deadline.
     ///
     /// Returns `None` if all serve clients, the wave has no `unhealthy_first`, the time is up, or
     /// the run is interrupted.
@@ -296,7 +298,7 @@ impl Executor {
             was_role_always_silent &= is_role_silent;
             let first = silent.first()?;
 
-            if began.elapsed() >= SILENT {
+            if began.elapsed() >= UNHEALTHY_AFTER {
                 let mut batches = Vec::new();
                 for instance in &silent {
                     if self.had_time_to_start(instance.member).await {
@@ -319,7 +321,7 @@ impl Executor {
                 return None;
             }
             self.report_waiting(&mut deadline, wave, first.member, &first.why);
-            tokio::time::sleep(deadline.next_pause(PAUSE)).await;
+            tokio::time::sleep(deadline.next_pause(MIN_PROBE_INTERVAL)).await;
         }
     }
 
@@ -357,7 +359,7 @@ impl Executor {
     }
 
     /// Whether waiting longer is of no use: the instance is stopped, crashing, or past its time for
-    /// starting. False if its host does not answer.
+    /// starting. False if its host does not respond.
     async fn had_time_to_start(&self, member: &InstanceView) -> bool {
         let Some(unit) = self.fetch_unit_state(member).await else {
             return false;

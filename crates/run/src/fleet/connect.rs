@@ -1,4 +1,4 @@
-//! Connects to all hosts at once, each as the inventory says.
+//! Connects to all hosts concurrently, each with its settings from the inventory.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,16 +8,16 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
-use tracing::debug;
+use tracing::{Instrument, debug};
 
 use sdtd_host::{
     CommandChannel, HostError, LocalMachine, RemoteHost, ShellHost, SocketPaths, SshConnection,
-    SshOptions,
+    SshOptions, host_span,
 };
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::id::HostName;
 
-/// Hosts that could not be reached or asked, each with the reason.
+/// Hosts that could not be reached or queried, each with the reason.
 pub type HostErrors = Vec<(HostName, HostError)>;
 
 /// The hosts that are connected, and the errors of the others.
@@ -32,10 +32,10 @@ pub struct ConnectOptions {
     pub sockets: PathBuf,
     /// The folder for the sockets of persistent connections; its path must be short.
     pub kept: PathBuf,
-    /// How many hosts are connected to at once.
+    /// How many hosts are connected to concurrently.
     pub forks: usize,
-    /// How long the other hosts are still waited for once half of all have answered; `None` waits
-    /// as long as ssh does.
+    /// How long to wait for the remaining hosts once half of the hosts are connected; `None` waits
+    /// for ssh's own timeout.
     pub straggler_wait: Option<Duration>,
 }
 
@@ -48,9 +48,9 @@ impl ConnectOptions {
     }
 }
 
-/// Connects to all hosts, several at once.
+/// Connects to all hosts, up to `forks` of them concurrently.
 ///
-/// Commands run as the login user, until [`super::sudo`] has got root's rights for them.
+/// Commands run as the login user, until [`super::sudo`] has obtained root privileges.
 pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectResult {
     let forks = Arc::new(Semaphore::new(access.forks.max(1)));
     let mut tasks = JoinSet::new();
@@ -60,7 +60,8 @@ pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectRe
         let forks = Arc::clone(&forks);
         tasks.spawn(async move {
             let _permit = forks.acquire().await;
-            let result = connect_host(&host, &access).await;
+            let span = host_span(&host.name);
+            let result = connect_host(&host, &access).instrument(span).await;
             (host.name, result)
         });
     }
@@ -75,7 +76,7 @@ pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectRe
             Err(error) => failed.push((name, error)),
         }
 
-        // The hosts that have answered show how slow the network and the boards are.
+        // The hosts that are connected show how slow the network and the boards are.
         if deadline.is_none() && connected.len() * 2 >= hosts.len() {
             let wait = access
                 .straggler_wait

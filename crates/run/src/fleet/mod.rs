@@ -1,13 +1,13 @@
 //! The connections of a run.
 //!
-//! 1. A run first connects to the hosts of its inventory ([`connect_hosts`]), and gets root's
-//!    rights on them ([`sudo`]).
+//! 1. A run first connects to the hosts of its inventory ([`connect_hosts`]), and obtains root
+//!    privileges on them (`sudo`).
 //! 2. Their records may name more hosts, which have left the inventory. The [`Fleet`] connects to
 //!    those when it is first asked for them.
 //! 3. Each host is tried once in a run, since waiting for one that is off takes many seconds.
 
 mod connect;
-pub mod sudo;
+pub(crate) mod sudo;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,15 +17,15 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use sdtd_host::step_script::HostStatePaths;
-use sdtd_host::{ConnectedHosts, HostError};
+use sdtd_host::{ConnectedHosts, HostError, HostStatePaths};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::hosts::paths::HostPaths;
+use sdtd_plan::HostPaths;
 
 pub use connect::{
     ConnectOptions, ConnectResult, HostErrors, accept_host_keys, connect_hosts, ssh_options,
 };
+pub use sudo::{AskPassword, SudoKeyring, Variables, become_root_if_free, is_password_variable};
 
 /// Connects to more hosts during a run, in the same way as to those of the inventory.
 #[derive(Clone)]
@@ -58,7 +58,7 @@ pub struct Fleet {
 
 struct Connections {
     hosts: ConnectedHosts,
-    /// The hosts outside the inventory that were tried in vain.
+    /// The hosts outside the inventory to which connecting has failed.
     failed: BTreeMap<HostName, HostError>,
 }
 
@@ -96,7 +96,7 @@ impl Fleet {
     }
 
     /// Connects to those of `hosts` that were not tried yet. Returns the errors of all of `hosts`
-    /// that are not connected. `limit` is the longest wait for each.
+    /// that are not connected. `limit` is the timeout for each host.
     pub(crate) async fn connect_more(&self, hosts: &[Host], limit: Option<Duration>) -> HostErrors {
         let mut untried = hosts.to_vec();
         untried.retain(|host| {
@@ -133,7 +133,7 @@ impl Fleet {
         attempt.unwrap_or_else(|_| (BTreeMap::new(), vec![silent]))
     }
 
-    /// Takes the result of another attempt to connect to the [`missing`](Self::missing) hosts.
+    /// Adds the result of another attempt to connect to the [`missing`](Self::missing) hosts.
     pub fn add_returned_hosts(&mut self, (connected, missing): ConnectResult) {
         self.missing = missing;
         let mut known = self.connections();

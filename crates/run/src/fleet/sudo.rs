@@ -1,4 +1,4 @@
-//! Gets root's rights on connected hosts, and finds the passwords that their sudo asks for.
+//! Obtains root privileges on connected hosts, and finds the passwords that their sudo asks for.
 //!
 //! 1. A host whose sudo asks nothing gets no password.
 //! 2. Any other host gets the password that it accepted earlier in this process; else the stored
@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 
 use sdtd_host::{HostError, RemoteHost, ShellHost, SudoPassword};
 use sdtd_model::id::HostName;
-use sdtd_plan::hosts::sudoers::SudoUsers;
+use sdtd_plan::SudoUsers;
 
 use super::connect::ConnectResult;
 
@@ -28,8 +28,8 @@ const MAX_TYPED: usize = 3;
 /// Variables of the secrets or of the environment, by name.
 pub type Variables = BTreeMap<String, String>;
 
-/// Asks the user for the password of these hosts. The second argument says why the last one did not
-/// do.
+/// Asks the user for the password of these hosts. The second argument says why the previous
+/// password failed.
 pub type AskPassword<'a> = &'a (dyn Fn(&SudoUsers, Option<String>) -> io::Result<String> + Sync);
 
 /// Whether a variable has a password for sudo.
@@ -49,8 +49,8 @@ fn stored_password<'a>(stored: &'a Variables, host: &HostName) -> Option<&'a Str
     values.find(|value| !value.is_empty())
 }
 
-/// What the hosts have said to passwords. All runs of a process share it, so that the user is asked
-/// once.
+/// The passwords that each host has accepted or refused. All runs of a process share the keyring,
+/// so that the user is prompted once.
 #[derive(Clone, Default)]
 pub struct SudoKeyring(Arc<Mutex<Attempts>>);
 
@@ -111,8 +111,8 @@ impl<H> Candidate<'_, H> {
 }
 
 impl SudoKeyring {
-    /// Gets root's rights on all hosts over SSH. Those where that fails are closed, and join the
-    /// failed ones.
+    /// Obtains root privileges on all hosts over SSH. Hosts where that fails are disconnected, and
+    /// moved to the failed hosts.
     ///
     /// `ask` is only used for the first hosts of this process. Later ones connect in the
     /// background, behind a full screen or while nobody is watching.
@@ -210,7 +210,7 @@ impl SudoKeyring {
     }
 
     /// Tries a password on the hosts that wait for one: in turn until one has accepted it, then on
-    /// the rest at once.
+    /// the rest concurrently.
     async fn try_on_hosts<H: SudoHost>(
         &self,
         mut hosts: Vec<&mut Candidate<'_, H>>,
@@ -311,7 +311,7 @@ impl Attempts {
     }
 }
 
-/// Gets root's rights where that needs no password; on the other hosts, commands run as the login
+/// Obtains root privileges where sudo needs no password; on other hosts, commands run as the login
 /// user. Returns whether there are such hosts.
 pub async fn become_root_if_free(hosts: &mut ConnectResult) -> bool {
     let (lost, refusing): (Vec<_>, Vec<_>) = errors_of(probe_hosts(&mut hosts.0).await)
@@ -343,7 +343,8 @@ async fn probe_hosts(hosts: &mut BTreeMap<HostName, RemoteHost>) -> Vec<Candidat
 /// Returns the names of the hosts that have refused their last password, with commas.
 fn refusing_hosts<H>(hosts: &[Candidate<'_, H>]) -> String {
     let refusing = hosts.iter().filter(|host| host.has_refused());
-    Vec::from_iter(refusing.map(|host| host.name.as_str())).join(", ")
+    let names: Vec<&str> = refusing.map(|host| host.name.as_str()).collect();
+    names.join(", ")
 }
 
 fn errors_of<H>(hosts: Vec<Candidate<'_, H>>) -> Vec<(HostName, HostError)> {
@@ -356,7 +357,7 @@ fn errors_of<H>(hosts: Vec<Candidate<'_, H>>) -> Vec<(HostName, HostError)> {
 async fn move_to_failed(hosts: &mut ConnectResult, errors: Vec<(HostName, HostError)>) {
     let (connected, failed) = hosts;
     let removed = errors.iter().filter_map(|(name, _)| connected.remove(name));
-    join_all(Vec::from_iter(removed.map(RemoteHost::close))).await;
+    join_all(removed.map(RemoteHost::close).collect::<Vec<_>>()).await;
     failed.extend(errors);
     failed.sort_by(|a, b| a.0.cmp(&b.0));
 }
@@ -381,18 +382,21 @@ mod tests {
         }
     }
 
-    /// Connects to `h-1`, `h-2` and so on, which have these passwords; an empty one is not asked
-    /// for. Returns the questions, and what each host was given.
+    /// Connects to `h-1`, `h-2` and so on, which have these passwords; an empty one means that sudo
+    /// needs none. Returns the hosts of each prompt, and the passwords tried on each host.
     async fn connect(
         keyring: &SudoKeyring,
         passwords: &[&'static str],
         stored: &[(&str, &str)],
         typed: &[&str],
     ) -> (Vec<String>, Vec<String>) {
-        let mut test_hosts = Vec::from_iter(passwords.iter().map(|password| TestHost {
-            password,
-            tried: Vec::new(),
-        }));
+        let mut test_hosts: Vec<TestHost> = passwords
+            .iter()
+            .map(|password| TestHost {
+                password,
+                tried: Vec::new(),
+            })
+            .collect();
         let mut hosts = Vec::new();
         for (n, host) in (1..).zip(&mut test_hosts) {
             let user = "pi".to_owned();
@@ -409,7 +413,8 @@ mod tests {
         let questions = Mutex::new(Vec::new());
         let ask = |users: &SudoUsers, _: Option<String>| {
             let mut questions = questions.lock().unwrap();
-            questions.push(Vec::from_iter(users.keys().map(HostName::as_str)).join(" "));
+            let names: Vec<&str> = users.keys().map(HostName::as_str).collect();
+            questions.push(names.join(" "));
             Ok((*typed.get(questions.len() - 1).unwrap_or(&"")).to_owned())
         };
 
@@ -422,7 +427,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_typing_mistake_reaches_one_host_and_the_next_run_asks_nothing() {
+    async fn mistyped_password_reaches_one_host_and_accepted_password_is_reused() {
         let keyring = SudoKeyring::default();
         let (questions, tried) = connect(&keyring, &["", "a", "a"], &[], &["x", "a"]).await;
         assert_eq!(questions, ["h-2 h-3", "h-2 h-3"]);
@@ -434,7 +439,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn three_wrong_passwords_end_the_questions() {
+    async fn prompting_stops_after_three_wrong_passwords() {
         let keyring = SudoKeyring::default();
         let (questions, tried) = connect(&keyring, &["a", "a"], &[], &["x", "x", "y", "a"]).await;
         assert_eq!(questions.len(), 3);
@@ -442,7 +447,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn hosts_with_another_password_are_asked_for_and_stored_by_name() {
+    async fn differing_password_is_prompted_for_and_stored_per_host() {
         let keyring = SudoKeyring::default();
         let (questions, tried) = connect(&keyring, &["a", "b", "a"], &[], &["a", "b"]).await;
         assert_eq!(questions, ["h-1 h-2 h-3", "h-2"]);
@@ -450,13 +455,13 @@ mod tests {
 
         let mut variables = Variables::from([(format!("{PASSWORD_VARIABLE}_H_3"), "old".into())]);
         keyring.store_in(&mut variables);
-        let stored = Vec::from_iter(variables.iter().map(|(k, v)| format!("{k}={v}")));
+        let stored: Vec<_> = variables.iter().map(|(k, v)| format!("{k}={v}")).collect();
         assert_eq!(stored, ["SDTD_SUDO_PASSWORD=a", "SDTD_SUDO_PASSWORD_H_2=b"]);
         assert!(keyring.users_not_in(&variables).is_empty());
     }
 
     #[tokio::test]
-    async fn a_wrong_stored_password_is_tried_once_however_often_a_process_connects() {
+    async fn wrong_stored_password_is_tried_once_per_process() {
         let keyring = SudoKeyring::default();
         let stored = [("", "old"), ("_H_3", "c")];
         let (_, tried) = connect(&keyring, &["a", "a", "c"], &stored, &[]).await;

@@ -15,12 +15,12 @@ use sdtd_model::id::{JobName, ServiceName};
 use super::protocol::{AgentRequest, JobAgent};
 use crate::verify::Prober;
 
-/// The beginning of a line with an answer. Other lines are the agent's log.
-const ANSWER_MARK: &str = "@sdtd ";
+/// The prefix of a response line. Other lines are the agent's log.
+const RESPONSE_PREFIX: &str = "@sdtd ";
 /// How long an agent may run if its host never notices that sdtd has ended.
-const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// How long an answer may take. A savepoint is the slowest; engines give it up after ten minutes.
-const ANSWER_WITHIN: Duration = Duration::from_secs(660);
+const MAX_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+/// The timeout of a request. A savepoint is the slowest request; engines abort it after 10 minutes.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(660);
 /// How many of the agent's log lines are shown if it ends.
 const LOG_LINES: usize = 10;
 
@@ -29,7 +29,7 @@ const LOG_LINES: usize = 10;
 pub struct HookAgent {
     engine: ServiceName,
     script: InteractiveScript,
-    answer_within: Duration,
+    response_timeout: Duration,
 }
 
 impl HookAgent {
@@ -46,7 +46,7 @@ impl HookAgent {
 
             let command = format!("{} 2>&1", hook_command(instance, hook));
             let script = host
-                .start_interactive_script(&command, LIFETIME)
+                .start_interactive_script(&command, MAX_LIFETIME)
                 .await
                 .inspect_err(|error| debug!(instance = %instance.id, %error, "no job agent here"));
             let Ok(Some(script)) = script else {
@@ -55,11 +55,11 @@ impl HookAgent {
             let mut agent = Self {
                 engine: engine.clone(),
                 script,
-                answer_within: ANSWER_WITHIN * prober.patience,
+                response_timeout: RESPONSE_TIMEOUT * prober.patience,
             };
 
-            // An agent greets with an answer to no request.
-            match agent.read_answer().await {
+            // An agent signals that it has started by an unsolicited response.
+            match agent.read_response().await {
                 Ok(()) => {
                     debug!(instance = %instance.id, "started a job agent");
                     return Ok(agent);
@@ -73,7 +73,7 @@ impl HookAgent {
         Err(first_problem.unwrap_or_else(|| lost_agent_problem(engine, "has no reachable host")))
     }
 
-    /// Sends a request, and returns the agent's answer.
+    /// Sends a request, and returns the agent's response.
     ///
     /// # Errors
     /// `JobRequestFailed` with the agent's lines if it refuses, or `JobAgentLost`.
@@ -85,12 +85,12 @@ impl HookAgent {
             debug!(engine = %self.engine, %error, "could not write to the job agent");
             return Err(lost_agent_problem(&self.engine, "has ended"));
         }
-        self.read_answer().await
+        self.read_response().await
     }
 
-    async fn read_answer<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+    async fn read_response<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         let engine = &self.engine;
-        let deadline = tokio::time::Instant::now() + self.answer_within;
+        let deadline = tokio::time::Instant::now() + self.response_timeout;
         let mut log = Vec::new();
         loop {
             let line = match tokio::time::timeout_at(deadline, self.script.read_line()).await {
@@ -101,8 +101,8 @@ impl HookAgent {
                 }
             };
 
-            if let Some(answer) = line.strip_prefix(ANSWER_MARK) {
-                return parse_answer(engine, answer);
+            if let Some(response) = line.strip_prefix(RESPONSE_PREFIX) {
+                return parse_response(engine, response);
             }
             log.push(line);
             if log.len() > LOG_LINES {
@@ -135,9 +135,9 @@ impl JobAgent for HookAgent {
     }
 }
 
-/// An answer is `{"Ok": value}` or `{"Err": [lines]}`.
-fn parse_answer<T: DeserializeOwned>(engine: &ServiceName, answer: &str) -> Result<T, Problem> {
-    match serde_json::from_str::<Result<T, Vec<String>>>(answer) {
+/// A response is `{"Ok": value}` or `{"Err": [lines]}`.
+fn parse_response<T: DeserializeOwned>(engine: &ServiceName, response: &str) -> Result<T, Problem> {
+    match serde_json::from_str::<Result<T, Vec<String>>>(response) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(lines)) => {
             debug!(%engine, ?lines, "the job agent reports an error");

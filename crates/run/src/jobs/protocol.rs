@@ -1,4 +1,4 @@
-//! The requests that a job agent answers.
+//! The requests of the protocol between sdtd and a job agent.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
-use sdtd_plan_model::job_model::{EngineJobs, JobRecord, JobRun, ObservedJob};
+use sdtd_plan_model::{EngineJobs, JobRecord, JobRun, ObservedJob};
 
 /// A request to a job agent. It is sent as one line of JSON, with the job's name under `job`.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -33,13 +33,13 @@ pub enum AgentRequest<'a> {
         run: &'a JobRun,
         continues: Option<&'a JobRun>,
     },
-    /// Submits a run. The same run never runs twice, even if it is submitted twice.
+    /// Submits a run. This is idempotent: a run that is submitted twice runs only once.
     Submit { run: &'a JobRun },
     /// Returns the status of a run.
     Status { run: &'a JobRun },
     /// Asks a running job to save its state and end.
     Stop { run: &'a JobRun },
-    /// Asks a run to end at once. It keeps its last checkpoint.
+    /// Asks a run to end immediately. It keeps its last checkpoint.
     Cancel { run: &'a JobRun },
     /// Writes a savepoint, and returns its path.
     Savepoint { run: &'a JobRun },
@@ -51,10 +51,10 @@ pub enum AgentRequest<'a> {
 /// jobs.
 #[async_trait]
 pub trait JobAgent: Send {
-    /// Sends a request and returns its answer.
+    /// Sends a request and returns the response.
     ///
     /// # Errors
-    /// `JobRequestFailed` if the agent can be asked again, else `JobAgentLost`.
+    /// `JobRequestFailed` if the agent is still usable, else `JobAgentLost`.
     async fn send_request<T: DeserializeOwned>(
         &mut self,
         job: Option<&JobName>,

@@ -22,8 +22,8 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
 use sdtd_model::retry::Retry;
 use sdtd_model::{DesiredJob, JobDefinition, JobFolder};
-use sdtd_packages::archive_writer::write_tar_gz;
-use sdtd_plan_model::job_model::{
+use sdtd_packages::write_tar_gz;
+use sdtd_plan_model::{
     JobAction, JobRecord, JobRun, JobStart, JobState, JobStatus, ObservedJob, RolloutPhase,
 };
 
@@ -32,9 +32,9 @@ use super::protocol::{AgentRequest, JobAgent};
 /// The pause between two requests for a status.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an engine may take to elect a leader, or to end a run.
-const ENGINE_WITHIN: Duration = Duration::from_secs(150);
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(150);
 /// How long a stop waits for a starting job, which can't write a savepoint yet.
-const STARTING_WITHIN: Duration = Duration::from_secs(30);
+const STARTING_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a new version must keep running after its first checkpoint, which may precede its first
 /// record.
 const PROBATION: Duration = Duration::from_secs(10);
@@ -120,8 +120,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
     ) -> Result<String, Problem> {
         let within = Duration::from_secs(wanted.ready_within) * self.patience;
 
-        // An earlier command was interrupted during a trial (rule 3). Its failure is not this
-        // one's.
+        // An earlier command was interrupted during a trial (rule 3). If that trial fails, this
+        // deploy still continues.
         if let Some(ObservedJob { record, .. }) = &observed
             && let RolloutPhase::Trial { fallback } = &record.phase
         {
@@ -149,8 +149,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Replaces the present version by a new one, and goes back if that fails. The new one is
-    /// checked first, so that a refusal does not stop the job.
+    /// Replaces the present version by a new one, and rolls back if that fails. The new version
+    /// is checked first, so that a refusal does not stop the job.
     async fn replace_version(
         &mut self,
         wanted: &DesiredJob,
@@ -360,7 +360,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
     async fn stop_job(&mut self, record: JobRecord) -> Result<Option<String>, Problem> {
         let run = &record.run;
         let status = self
-            .wait_while(run, STARTING_WITHIN * self.patience, |state| {
+            .wait_while(run, STARTING_TIMEOUT * self.patience, |state| {
                 state == JobState::Starting
             })
             .await?;
@@ -394,7 +394,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
 
     async fn wait_for_end(&mut self, run: &JobRun) -> Result<JobStatus, Problem> {
         let status = self
-            .wait_while(run, ENGINE_WITHIN * self.patience, JobState::is_active)
+            .wait_while(run, ENGINE_TIMEOUT * self.patience, JobState::is_active)
             .await?;
         if status.state.is_active() {
             return Err(Problem::new(
@@ -428,14 +428,14 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Repeats the request while the engine may be electing a leader.
+    /// Retries the request while the engine may be electing a leader.
     async fn fetch_status(&mut self, run: &JobRun) -> Result<JobStatus, Problem> {
         let mut retry = Retry::new("ask for a job's status", POLL_INTERVAL)
-            .within(ENGINE_WITHIN * self.patience);
+            .within(ENGINE_TIMEOUT * self.patience);
         loop {
             let problem = match self.ask_agent(AgentRequest::Status { run }).await {
                 Err(problem) if problem.code == Some(ErrorCode::JobRequestFailed) => problem,
-                answer => return answer,
+                response => return response,
             };
             let Some(pause) = retry.next_pause(&problem.cause) else {
                 return Err(problem);
@@ -566,7 +566,8 @@ fn describe_fallback(started: &Result<String, Problem>) -> String {
 
 #[cfg(test)]
 mod tests {
-    //! Rollouts against an engine in memory, which checks that no two runs overlap and that no output is repeated.
+    //! Rollouts against an in-memory engine, which checks that no two runs overlap and that no
+    //! output is duplicated.
 
     use std::collections::{BTreeMap, BTreeSet};
 
@@ -579,7 +580,7 @@ mod tests {
     use sdtd_model::event::Problem;
     use sdtd_model::id::JobName;
     use sdtd_model::{DesiredJob, JobDefinition};
-    use sdtd_plan_model::job_model::{
+    use sdtd_plan_model::{
         JobAction, JobRecord, JobRun, JobStart, JobState, JobStatus, RolloutPhase,
     };
 
@@ -615,12 +616,12 @@ mod tests {
             }
             let refusal = Problem::new(ErrorCode::JobRequestFailed, "no")
                 .with_log(vec!["the cause".to_owned()]);
-            let mut answer = Value::Null;
+            let mut response = Value::Null;
             match request {
-                AgentRequest::Read => answer = json!(self.record),
+                AgentRequest::Read => response = json!(self.record),
                 AgentRequest::Write { record } => self.record = Some(record.clone()),
                 AgentRequest::Has { file } => {
-                    answer = json!(self.files.contains(file.trim_end_matches('.')))
+                    response = json!(self.files.contains(file.trim_end_matches('.')))
                 }
                 AgentRequest::Store { file, part: "" } => {
                     assert!(
@@ -650,15 +651,15 @@ mod tests {
                     };
                     assert!(self.runs.insert(run.id.clone(), status).is_none());
                 }
-                AgentRequest::Log { .. } => answer = json!(["the cause"]),
-                AgentRequest::Status { run } => answer = json!(self.advance_run(run)),
+                AgentRequest::Log { .. } => response = json!(["the cause"]),
+                AgentRequest::Status { run } => response = json!(self.advance_run(run)),
                 AgentRequest::Stop { run } | AgentRequest::Cancel { run } => {
                     self.advance_run(run);
                     self.runs.entry(run.id.clone()).or_default().state = JobState::Stopped;
                 }
                 _ => {}
             }
-            Ok(serde_json::from_value(answer).unwrap())
+            Ok(serde_json::from_value(response).unwrap())
         }
     }
 
@@ -747,7 +748,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_upgrade_that_is_cut_anywhere_can_be_repeated_undone_or_replaced() {
+    async fn upgrade_interrupted_at_any_request_can_be_retried_undone_or_replaced() {
         for program in BAD_PROGRAMS.into_iter().chain(["new"]) {
             for next in [program, "old", "newer"] {
                 for requests in 0.. {

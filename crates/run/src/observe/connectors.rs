@@ -1,8 +1,8 @@
-//! Asks the services that run connectors about them, and changes nothing.
+//! Queries services for the state of their connectors. Read-only.
 
 use futures_util::future::join_all;
 
-use sdtd_plan_model::connector_model::{ConnectorsByService, join_reports};
+use sdtd_plan_model::{ConnectorsByService, join_reports};
 
 use crate::observed::Observed;
 use crate::session::Session;
@@ -24,18 +24,18 @@ pub async fn observe_connectors(session: &Session, observed: &Observed) -> Conne
         let workers = instances.filter(|worker| {
             let host = observed.facts.get(&worker.id.host);
             worker.id.service == *service
-                && host.is_some_and(|one| one.is_unit_running(&worker.unit))
+                && host.is_some_and(|facts| facts.is_unit_running(&worker.unit))
         });
-        let questions = workers.map(async |worker| {
+        let queries = workers.map(async |worker| {
             let reports = prober.probe_connectors(worker).await?;
             Some((&worker.id.host, reports))
         });
 
-        let answers = Vec::from_iter(join_all(questions).await.into_iter().flatten());
-        let reports = answers
+        let responses: Vec<_> = join_all(queries).await.into_iter().flatten().collect();
+        let reports = responses
             .iter()
             .flat_map(|(host, reports)| reports.iter().map(|report| (*host, report)));
-        let connectors = (!answers.is_empty()).then(|| join_reports(reports));
+        let connectors = (!responses.is_empty()).then(|| join_reports(reports));
         all.insert(service.clone(), connectors);
     }
     all

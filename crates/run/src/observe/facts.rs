@@ -1,13 +1,14 @@
-//! Sends the script that collects facts to several hosts at once.
+//! Sends the script that collects facts to several hosts concurrently.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tracing::debug;
+use tracing::{Instrument, debug};
 
 use sdtd_facts::{Facts, FactsRequest};
+use sdtd_host::host_span;
 use sdtd_model::event::EventKind;
 use sdtd_model::id::HostName;
 
@@ -17,7 +18,7 @@ use crate::session::Session;
 /// The files, units and so on that each host is asked about.
 pub(crate) type FactsRequests = BTreeMap<HostName, FactsRequest>;
 
-/// Returns the facts of the hosts that answer, and the errors of the others. A host that is not
+/// Returns the facts of the hosts that respond, and the errors of the others. A host that is not
 /// connected is in neither.
 pub(crate) async fn collect_facts(
     session: &Session,
@@ -30,15 +31,19 @@ pub(crate) async fn collect_facts(
         let forks = Arc::clone(&forks);
         tasks.spawn(async move {
             let _permit = forks.acquire().await;
-            let answer = hosts.get(&name)?.collect_facts(&request).await;
-            Some((name, answer))
+            let result = hosts
+                .get(&name)?
+                .collect_facts(&request)
+                .instrument(host_span(&name))
+                .await;
+            Some((name, result))
         });
     }
 
     let mut facts = Facts::new();
     let mut failed = HostErrors::new();
-    for (host, answer) in tasks.join_all().await.into_iter().flatten() {
-        match answer {
+    for (host, result) in tasks.join_all().await.into_iter().flatten() {
+        match result {
             Ok(found) => {
                 session.events.emit(EventKind::HostFacts {
                     host: host.clone(),
@@ -55,7 +60,7 @@ pub(crate) async fn collect_facts(
     (facts, failed)
 }
 
-/// Adds `more` to what each host is asked.
+/// Merges `more` into each host's request.
 pub(super) fn merge_requests(
     requests: &mut FactsRequests,
     more: impl IntoIterator<Item = (HostName, FactsRequest)>,

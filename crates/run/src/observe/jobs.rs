@@ -1,4 +1,4 @@
-//! Asks the services that run jobs about them, and changes nothing.
+//! Queries job engines for the state of their jobs. Read-only.
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use sdtd_facts::Facts;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan_model::job_model::{JobRecord, JobsByEngine};
+use sdtd_plan_model::{JobRecord, JobsByEngine};
 
 use crate::jobs::{AgentRequest, HookAgent, JobAgent};
 use crate::observed::Observed;
 use crate::session::Session;
 
 /// How long an agent may take to start and to answer a query.
-const QUERY_WITHIN: Duration = Duration::from_secs(60);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Fetches the jobs and their states from all deployed engines at once. An engine that is stopped
-/// or does not answer has a problem instead.
+/// Fetches the jobs and their states from all deployed engines concurrently. An engine that is
+/// stopped or unresponsive has a problem instead.
 pub async fn observe_jobs(session: &Session, observed: &Observed) -> JobsByEngine {
     let engines = observed.cluster.services.keys().filter(|name| {
         session.config.catalog.job_agent_hook(name).is_some() && is_recorded(&observed.facts, name)
@@ -36,7 +36,7 @@ pub async fn observe_jobs(session: &Session, observed: &Observed) -> JobsByEngin
 /// Fetches the last lines of the log of a job's latest run.
 ///
 /// # Errors
-/// When the job was never deployed, or its engine does not answer.
+/// When the job was never deployed, or its engine does not respond.
 pub async fn read_job_log(
     session: &Session,
     observed: &Observed,
@@ -77,7 +77,7 @@ async fn query_agent<T>(
     let catalog = &session.config.catalog;
     let hook = catalog.job_agent_hook(engine).unwrap_or_default();
     let answer = async { query(&mut HookAgent::start(&prober, engine, hook).await?).await };
-    let answer = tokio::time::timeout(QUERY_WITHIN * session.config.patience, answer).await;
+    let answer = tokio::time::timeout(QUERY_TIMEOUT * session.config.patience, answer).await;
     answer.unwrap_or_else(|_| {
         let cause = format!("{engine} or its storage does not answer");
         Err(Problem::new(ErrorCode::JobAgentLost, cause))

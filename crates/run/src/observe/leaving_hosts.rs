@@ -1,5 +1,5 @@
-//! Finds hosts that have left the inventory by the other hosts' records, and connects to them as
-//! those say.
+//! Finds hosts that were removed from the inventory but are still in the other hosts' records, and
+//! connects to them with the recorded settings.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,7 @@ use tracing::debug;
 use sdtd_facts::{Facts, HostAccess, HostFacts};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::desired::damage::has_damaged_record;
-use sdtd_plan::operations::facts_requests::facts_requests;
+use sdtd_plan::{facts_requests, has_damaged_record};
 
 use crate::observed::Observed;
 use crate::session::Session;
@@ -17,7 +16,7 @@ use crate::session::Session;
 use super::facts::collect_facts;
 
 /// Adds the hosts that only records list: as leaving hosts if they still belong to the cluster, and
-/// as lost ones if they do not answer.
+/// as lost hosts if they are unreachable.
 pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed) {
     let mut hosts = hosts_only_in_records(&observed.cluster, &observed.facts);
     if hosts.is_empty() {
@@ -27,7 +26,7 @@ pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed
     observed.lost = session.fleet.connect_more(&hosts, limit).await;
     hosts.retain(|host| !observed.is_lost(&host.name));
 
-    // A host's request depends on its place in the cluster, so it is added before it is asked.
+    // A host's facts request is derived from the cluster, so add the host to the cluster first.
     let names: Vec<HostName> = hosts.iter().map(|host| host.name.clone()).collect();
     for host in hosts {
         observed.cluster.hosts.insert(host.name.clone(), host);
@@ -54,8 +53,8 @@ pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed
     }
 }
 
-/// Whether a machine's own record says that it is this host of this cluster. A damaged record
-/// is in the cluster's folder at least.
+/// Whether a machine's own record says that it is this host of this cluster. A damaged record also
+/// counts, because it lies in this cluster's state directory.
 fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
     let record = facts.record.as_ref();
     record.is_some_and(|record| record.host == *name && record.cluster == cluster.name.as_str())
@@ -64,7 +63,7 @@ fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
 
 fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
     let host_records = || facts.values().filter_map(|f| f.record.as_ref());
-    // A renamed host is asked under its new name.
+    // A renamed host is queried under its new name.
     let is_recorded_name = |name: &HostName| host_records().any(|record| &record.host == name);
     let mut hosts = BTreeMap::new();
     for (name, access) in host_records().flat_map(|record| record.hosts.iter()) {

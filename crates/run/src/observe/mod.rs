@@ -1,49 +1,48 @@
-//! Reads the hosts, and changes nothing: neither them nor the session.
+//! Reads the state of the hosts. Changes neither the hosts nor the session.
 //!
-//! The usual cluster takes one round trip to each host. What the records say can make more
-//! necessary, in this order:
+//! The usual cluster takes one round trip to each host. The hosts' records can make more round
+//! trips necessary, in this order:
 //!
-//! 1. They have other versions than the defaults, and those have other files.
-//! 2. A host has a new name (`renamed_hosts`), or they list hosts that have left the inventory
-//!    (`leaving_hosts`).
+//! 1. The recorded versions differ from the defaults, and have different files.
+//! 2. A host has a new name (`renamed_hosts`), or the records list hosts that have left the
+//!    inventory (`leaving_hosts`).
 //! 3. A setting is migrating, or files, services or DNS names have left the inventory.
 //!
-//! [`jobs`] and [`security`] ask the running services for what the facts do not show.
+//! `jobs` and `security` ask the running services for what the facts do not show.
 
-pub mod connectors;
+pub(crate) mod connectors;
 pub(crate) mod facts;
-pub mod jobs;
+pub(crate) mod jobs;
 mod leaving_hosts;
 pub(crate) mod plaintext_clients;
 mod renamed_hosts;
-pub mod security;
+pub(crate) mod security;
+
+pub use connectors::observe_connectors;
+pub use jobs::{observe_jobs, read_job_log};
+pub use security::{check_certificates, security_notes};
 
 use tracing::debug;
 
 use sdtd_facts::FactsError;
 use sdtd_host::{HostError, host_problem, host_problems};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
-use sdtd_plan::host_releases::choose_versions;
-use sdtd_plan::operations::facts_requests::facts_requests;
-use sdtd_plan::packages::extra_files::removed_extra_files;
-use sdtd_plan::records::damaged_files::rebuild_damaged_records;
-use sdtd_plan::records::ownership::{derive_missing_ledgers, taken_host_refusals};
-use sdtd_plan::records::removed_services::removal_facts_requests;
-use sdtd_plan::transitions::host_replacement::add_recorded_replacements;
-use sdtd_plan::transitions::migrations::clusters_to_ask_about;
-use sdtd_plan::transitions::relocation::earlier_names;
-use sdtd_plan::transitions::secret_settings::secrets_to_mask;
+use sdtd_plan::{
+    add_recorded_replacements, choose_versions, clusters_to_ask_about, derive_missing_ledgers,
+    earlier_names, facts_requests, rebuild_damaged_records, removal_facts_requests,
+    removed_extra_files, secrets_to_mask, taken_host_refusals,
+};
 
+use crate::error::{RunError, refuse_if_any};
 use crate::observed::Observed;
 use crate::session::Session;
 
 use facts::{collect_facts, merge_requests};
 
-/// Observes the hosts that answer, however few they are.
+/// Observes the hosts that respond, however few they are.
 pub async fn observe_reachable(session: &Session) -> Observed {
     let catalog = &session.config.catalog;
     let mut observed = observe_listed_hosts(session).await;
@@ -68,8 +67,8 @@ pub async fn observe_reachable(session: &Session) -> Observed {
 /// Observes all hosts of the inventory.
 ///
 /// # Errors
-/// When any can't be asked, or has another cluster with the same names.
-pub async fn observe_all(session: &Session) -> Result<Observed, CommandFailure> {
+/// When any host can't be queried, or has another cluster with the same names.
+pub async fn observe_all(session: &Session) -> Result<Observed, RunError> {
     session.events.emit_phase("facts");
     let observed = observe_reachable(session).await;
     if !observed.missing.is_empty() {
@@ -81,13 +80,13 @@ pub async fn observe_all(session: &Session) -> Result<Observed, CommandFailure> 
 /// Observes the hosts of the inventory, of which a minority may be off.
 ///
 /// # Errors
-/// When half of them are out of reach, one answers but refuses sdtd, or one has another cluster
-/// with the same names.
-pub async fn observe_majority(session: &Session) -> Result<Observed, CommandFailure> {
+/// When half of the hosts are unreachable, a reachable host refuses sdtd, or a host has another
+/// cluster with the same names.
+pub async fn observe_majority(session: &Session) -> Result<Observed, RunError> {
     session.events.emit_phase("facts");
     let observed = observe_reachable(session).await;
 
-    // The user hears of each missing host, also if the run goes on without it.
+    // Report each missing host, even if the run continues without it.
     let mut failure = report_unreachable_hosts(&session.events, &observed.missing);
 
     let cluster = &observed.cluster;
@@ -98,18 +97,18 @@ pub async fn observe_majority(session: &Session) -> Result<Observed, CommandFail
         return Err(failure);
     }
     if !has_majority {
-        if observed.facts.values().any(|facts| facts.record.is_some()) {
+        if observed.facts.values().any(|facts| facts.record.is_some())
+            && let RunError::Unreachable(problems) = &mut failure
+        {
             let rule = "more than half of the hosts must answer";
-            failure
-                .problems
-                .extend(dead_host_advice(rule, &observed.missing));
+            problems.extend(dead_host_advice(rule, &observed.missing));
         }
         return Err(failure);
     }
     refuse_taken_hosts(observed)
 }
 
-/// Says how to go on if a host that `rule` asks for does not come back; `None` if none is off.
+/// Returns advice for replacing a dead host that `rule` requires; `None` if no host is unreachable.
 #[must_use]
 pub fn dead_host_advice(rule: &str, missing: &[(HostName, HostError)]) -> Option<Problem> {
     let (host, _) = missing.iter().find(|(_, error)| error.is_out_of_reach())?;
@@ -123,10 +122,7 @@ pub fn dead_host_advice(rule: &str, missing: &[(HostName, HostError)]) -> Option
 /// Emits an event for each host, and returns their errors as one failure. That is a refusal if all
 /// of them only need a newer sdtd.
 #[must_use]
-pub fn report_unreachable_hosts(
-    events: &EventSink,
-    failed: &[(HostName, HostError)],
-) -> CommandFailure {
+pub fn report_unreachable_hosts(events: &EventSink, failed: &[(HostName, HostError)]) -> RunError {
     for (host, error) in failed {
         events.emit(EventKind::HostFailed {
             host: host.clone(),
@@ -137,21 +133,20 @@ pub fn report_unreachable_hosts(
     let needs_newer_sdtd = failed
         .iter()
         .all(|(_, error)| matches!(error, HostError::Facts(FactsError::Newer(_))));
-    let kind = if needs_newer_sdtd {
-        FailureKind::Refused
+    if needs_newer_sdtd {
+        RunError::Refused(host_problems(failed))
     } else {
-        FailureKind::Unreachable
-    };
-    CommandFailure::of_problems(kind, host_problems(failed))
+        RunError::Unreachable(host_problems(failed))
+    }
 }
 
-fn refuse_taken_hosts(observed: Observed) -> Result<Observed, CommandFailure> {
+fn refuse_taken_hosts(observed: Observed) -> Result<Observed, RunError> {
     let refusals = taken_host_refusals(&observed.cluster, &observed.facts);
-    CommandFailure::if_any(FailureKind::Refused, refusals)?;
+    refuse_if_any(refusals)?;
     Ok(observed)
 }
 
-/// Asks the inventory's hosts, and settles the versions that the inventory leaves open.
+/// Collects the facts of the inventory's hosts, and resolves the versions that are not pinned.
 async fn observe_listed_hosts(session: &Session) -> Observed {
     let catalog = &session.config.catalog;
     let mut cluster = session.inventory.clone();
@@ -176,8 +171,8 @@ async fn observe_listed_hosts(session: &Session) -> Observed {
     }
 }
 
-/// Asks again if the hosts may have things that the inventory does not describe: the files of a
-/// migration's intermediate values, and the files, units and DNS names that have left the inventory.
+/// Collects facts again if the hosts may have things that the inventory does not describe: the
+/// files of a migration's intermediate values, and files, units and DNS names that were removed.
 async fn add_facts_of_transitions(session: &Session, observed: &mut Observed) {
     let catalog = &session.config.catalog;
     let variants = clusters_to_ask_about(&observed.cluster, catalog, &observed.facts);

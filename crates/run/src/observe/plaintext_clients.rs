@@ -15,11 +15,11 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 
 use crate::session::Session;
 
-/// Prints the established connections twice: those in both lists are no health checks of a load
-/// balancer.
+/// Prints the established connections twice. A connection in both lists is long-lived, and so is
+/// not a load balancer's health check.
 const LIST_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2; grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6";
-/// How long a host may take for that.
-const WITHIN: Duration = Duration::from_secs(10);
+/// How long a host may take to list its connections.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns a warning if clients still connect in plaintext. Only in the phase `moved`: before it,
 /// the instances themselves use plaintext.
@@ -39,14 +39,14 @@ pub(crate) async fn find_plaintext_clients(
     .await;
     let clients: BTreeSet<String> = found.into_iter().flatten().flatten().collect();
 
-    let list = Vec::from_iter(clients).join(", ");
+    let list = clients.into_iter().collect::<Vec<_>>().join(", ");
     let cause = format!("clients still come in plaintext: {list}");
     let help =
         "the phase `closed` locks them out; `sdtd users show NAME` prints their new settings";
     (!list.is_empty()).then(|| Problem::new(ErrorCode::PlaintextClients, cause).with_help(help))
 }
 
-/// Returns `None` if TLS replaces none of the instance's ports, or its host does not answer.
+/// Returns `None` if TLS replaces none of the instance's ports, or its host does not respond.
 async fn plaintext_clients_of(
     session: &Session,
     view: &ClusterView,
@@ -73,7 +73,7 @@ async fn plaintext_clients_of(
     let hosts = session.fleet.hosts();
     hosts
         .get(&member.id.host)?
-        .run_script(LIST_TWICE, WITHIN, &mut |line| {
+        .run_script(LIST_TWICE, LIST_TIMEOUT, &mut |line| {
             let mut ends = line.split_whitespace().filter_map(parse_socket);
             if let (Some((address, port)), Some(client)) = (ends.next(), ends.next())
                 && ports.contains(&port)

@@ -1,7 +1,7 @@
 //! Recognizes hosts that have a new name in the inventory.
 //!
 //! A host whose record has another name may also be a new machine with a copy of that host's disk.
-//! Then the original still answers at its old address, and nothing is renamed.
+//! Then the original still responds at its old address, and nothing is renamed.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,7 @@ use tracing::debug;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
 use sdtd_model::id::HostName;
-use sdtd_plan::hosts::renamed::{apply_new_names, find_renamed_hosts};
-use sdtd_plan::operations::facts_requests::facts_requests;
+use sdtd_plan::{apply_new_names, facts_requests, find_renamed_hosts};
 
 use crate::observed::Observed;
 use crate::session::Session;
@@ -34,7 +33,7 @@ pub(super) async fn follow_renamed_hosts(session: &Session, observed: &mut Obser
     apply_new_names(&mut observed.cluster, &mut observed.facts, new_names);
 }
 
-/// Returns the facts of whatever answers at the old address of each host that has a new one.
+/// For each renamed host whose address has changed, returns the facts found at its old address.
 async fn ask_old_addresses(
     session: &Session,
     observed: &Observed,

@@ -1,4 +1,4 @@
-//! Reads the state of security from the records, and asks the running cluster what is amiss.
+//! Reads the state of security from the records, and checks the running cluster for problems.
 
 use std::time::Duration;
 
@@ -12,11 +12,10 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::ServiceName;
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::check::certificate_validity::certificate_checks;
-use sdtd_plan::check::security_notes::pending_security_notes;
-use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
-use sdtd_plan::render::certificates::certificate_paths;
-use sdtd_plan::transitions::security_steps::recorded_security;
+use sdtd_plan::{
+    CheckVerdict, HostCheck, certificate_checks, certificate_paths, pending_security_notes,
+    problems_with_verdict, recorded_security,
+};
 use sdtd_plan_model::InstanceView;
 
 use crate::fleet::sudo::is_password_variable;
@@ -26,14 +25,14 @@ use crate::verify::Prober;
 
 use super::plaintext_clients::find_plaintext_clients;
 
-/// How long the questions to services for [`security_notes`] may take.
-const NOTES_WITHIN: Duration = Duration::from_secs(10);
+/// How long the queries to services for [`security_notes`] may take.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Copies into the cluster the values of secret variables, and the recorded state of security that
 /// all instances accept.
 pub(super) fn adopt_recorded_security(session: &Session, observed: &mut Observed) {
-    // sudo's password is in no file. If it is a word such as `server`, storing it must not change a
-    // plan.
+    // The sudo password is never rendered into a file. It may be a common word such as `server`, so
+    // leave it out: storing it must not change a plan.
     let variables = session.secrets.variables.iter();
     observed.cluster.security.secret_values = variables
         .filter(|(name, _)| !is_password_variable(name))
@@ -58,7 +57,7 @@ pub fn check_certificates(session: &Session, observed: &Observed) -> Vec<HostChe
     )
 }
 
-/// Returns what is amiss with the cluster's security: pending steps, certificates, logins, and
+/// Returns the problems of the cluster's security: pending steps, certificates, logins, and
 /// clients that use plaintext or were refused.
 pub async fn security_notes(
     session: &Session,
@@ -98,7 +97,7 @@ pub async fn security_notes(
     let (foreign, plaintext, logins, refusals) = tokio::join!(
         join_all(members.map(|member| foreign_certificate_note(observed, prober, member))),
         find_plaintext_clients(session, &prober.view),
-        tokio::time::timeout(NOTES_WITHIN, compare_logins(session, prober)),
+        tokio::time::timeout(QUERY_TIMEOUT, compare_logins(session, prober)),
         refused_clients_note(session, prober)
     );
     notes.extend(foreign.into_iter().flatten().chain(plaintext));
@@ -133,7 +132,7 @@ async fn foreign_certificate_note(
     );
     let mut pem = String::new();
     let host = prober.connected_hosts.get(&member.id.host)?;
-    host.run_script(&script, NOTES_WITHIN, &mut |line| {
+    host.run_script(&script, QUERY_TIMEOUT, &mut |line| {
         pem += &format!("{line}\n")
     })
     .await
@@ -186,7 +185,7 @@ pub(crate) fn user_service(session: &Session) -> Option<(&ServiceName, &DriverAc
     })
 }
 
-/// Asks the service how its logins differ from the inventory; `None` without security or an answer.
+/// Compares the service's logins with the inventory; `None` without security or a response.
 pub(crate) async fn compare_logins(session: &Session, prober: &Prober) -> Option<LoginComparison> {
     let (service, action) = user_service(session).filter(|_| !prober.view.security.is_plain())?;
     let users = session.config.drivers.get(&action.driver)?.users()?;
@@ -205,7 +204,8 @@ pub(crate) async fn compare_logins(session: &Session, prober: &Prober) -> Option
 /// Describes the logins that the inventory does not list; `None` if there are none.
 pub(crate) fn unlisted_login_note(logins: &LoginComparison) -> Option<Problem> {
     let first = logins.unlisted.first()?;
-    let names = Vec::from_iter(logins.unlisted.iter().map(String::as_str)).join(", ");
+    let names: Vec<&str> = logins.unlisted.iter().map(String::as_str).collect();
+    let names = names.join(", ");
     let cause = format!("these logins still work, but are not in the inventory: {names}");
     let help = format!("`sdtd users delete {first}` deletes one");
     Some(Problem::new(ErrorCode::UnknownLogin, cause).with_help(help))

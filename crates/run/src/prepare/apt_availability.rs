@@ -1,4 +1,4 @@
-//! Asks, before anything changes, whether hosts can get the packages of their Linux distribution.
+//! Checks, before anything changes, whether hosts can get the packages of their Linux distribution.
 //!
 //! The order is that of the installation: first the host's own mirrors, then this machine.
 
@@ -8,17 +8,14 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use sdtd_host::RemoteHost;
-use sdtd_packages::PackageCache;
-use sdtd_packages::apt::{AptSystem, DESCRIBE_HOST_SCRIPT, apt_errors, host_check_script};
-use sdtd_plan::PlanInput;
-use sdtd_plan::check::{self, HostCheck};
-use sdtd_plan::packages::PackageOffers;
+use sdtd_packages::{AptSystem, DESCRIBE_HOST_SCRIPT, PackageCache, apt_errors, host_check_script};
+use sdtd_plan::{HostCheck, PackageOffers, PlanInput, apt_package_check, missing_apt_packages};
 
 use crate::session::Session;
 
-/// The longest that a host may take. A small board may have to download and read new package lists.
-const WITHIN: Duration = Duration::from_secs(300);
-/// The exit code of the host's check if nothing can be installed there, not even what is sent.
+/// The timeout of a host's check. A small board may have to download and read new package lists.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(300);
+/// The exit code of the host's check if nothing can be installed there, not even an uploaded file.
 const CANNOT_INSTALL: i32 = 2;
 
 /// Returns a check for each host that lacks packages of its distribution: whether it can get them.
@@ -28,20 +25,20 @@ pub async fn check_apt_packages(
     offers: &PackageOffers,
 ) -> Vec<HostCheck> {
     let mut tasks = JoinSet::new();
-    for (host, missing) in check::missing_apt_packages(input, offers) {
+    for (host, missing) in missing_apt_packages(input, offers) {
         let hosts = session.fleet.hosts();
         let cache = Arc::clone(&session.config.package_cache);
-        let within = WITHIN * session.config.patience;
+        let within = CHECK_TIMEOUT * session.config.patience;
         tasks.spawn(async move {
             let names: Vec<String> = missing.values().flatten().cloned().collect();
-            let answer = ask_for_packages(hosts.get(&host)?, &cache, &names, within).await;
-            Some((host, missing, answer))
+            let result = ask_for_packages(hosts.get(&host)?, &cache, &names, within).await;
+            Some((host, missing, result))
         });
     }
 
-    let answers = tasks.join_all().await.into_iter().flatten();
-    let mut checks: Vec<HostCheck> = answers
-        .map(|(host, missing, answer)| check::apt_package_check(input, &host, &missing, answer))
+    let results = tasks.join_all().await.into_iter().flatten();
+    let mut checks: Vec<HostCheck> = results
+        .map(|(host, missing, result)| apt_package_check(input, &host, &missing, result))
         .collect();
     checks.sort_by(|a, b| a.host.cmp(&b.host));
     checks
@@ -62,11 +59,11 @@ async fn ask_for_packages(
         return Err(apt_errors(&lines.join("\n")));
     }
 
-    // A host without a network knows no package at all, so this machine's reason says more.
+    // A host without a network knows no package at all, so this machine's error is more useful.
     let (_, description) = run_script(remote, DESCRIBE_HOST_SCRIPT, within).await?;
     let system = AptSystem::parse(&description)?;
-    let answer = cache.check_apt_packages(names, &system).await;
-    answer.map_err(|error| format!("neither itself nor through this machine: {error}"))
+    let result = cache.check_apt_packages(names, &system).await;
+    result.map_err(|error| format!("neither itself nor through this machine: {error}"))
 }
 
 async fn run_script(

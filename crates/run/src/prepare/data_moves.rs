@@ -10,38 +10,36 @@ use tracing::debug;
 
 use sdtd_catalog::descriptor::ScalingSpec;
 use sdtd_driver::{DriverRequest, RefillGoal, ReplicaPlacementGoal, VoterStatus, Voters};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
 use sdtd_model::retry::Retry;
-use sdtd_plan::check::free_space;
-use sdtd_plan::hosts::role_moves::{InterruptedMoves, interrupted_moves};
-use sdtd_plan::placement::Placement;
-use sdtd_plan::records::host_records::changed_addresses;
-use sdtd_plan::transitions::addresses::lost_voters_problem;
-use sdtd_plan_model::move_records::{MovesByRole, RoleMoves};
-use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange, RoleRef};
+use sdtd_plan::{
+    InterruptedMoves, Placement, changed_addresses, free_bytes, interrupted_moves,
+    lost_voters_problem,
+};
+use sdtd_plan_model::{ClusterView, InstanceView, MovesByRole, ResourceChange, RoleMoves, RoleRef};
 
 use super::planner::RequestPlanner;
 use super::request::RequestedAction;
+use crate::error::RunError;
 
 /// How long voters may take to elect another leader after theirs was lost.
-const ELECTION: Duration = Duration::from_secs(30);
-/// The pause between two checks whether they have one.
-const TRY_EVERY: Duration = Duration::from_secs(1);
-/// The number of replicas of a service's internal data, if it has so many members.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause between two checks whether the voters have a leader.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of replicas of a service's internal data, if the service has enough members.
 pub(super) const DEFAULT_REPLICAS: usize = 3;
 
 /// Plans the data moves of each role: for members that start empty, join or leave, for a rebalance,
 /// and those of an interrupted run.
 ///
 /// # Errors
-/// When a service does not answer, or there is no place for its data.
+/// When a service does not respond, or there is no room for its data.
 pub(super) async fn plan_moves(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
-) -> Result<MovesByRole, CommandFailure> {
+) -> Result<MovesByRole, RunError> {
     let journal = interrupted_moves(&planner.observed.cluster, &planner.observed.facts);
     if matches!(planner.request.action, RequestedAction::CancelMoves) {
         return plan_move_cancellation(planner, placement, &journal);
@@ -84,7 +82,7 @@ fn plan_move_cancellation(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
     journal: &BTreeMap<RoleRef, InterruptedMoves>,
-) -> Result<MovesByRole, CommandFailure> {
+) -> Result<MovesByRole, RunError> {
     let view = planner.cluster_view();
     let mut moves = MovesByRole::new();
     for (role, begun) in journal {
@@ -161,7 +159,7 @@ async fn plan_refill(
         .iter()
         .filter_map(|id| view.find_instance(id))
         .collect();
-    let free = free_space::free_bytes(planner.input(), role, placement);
+    let free = free_bytes(planner.input(), role, placement);
     let goal = RefillGoal {
         members: &members,
         free: &free,
@@ -180,7 +178,7 @@ async fn plan_refill(
 /// The moves of a role that is scaled or rebalanced.
 struct ScalingMoves {
     changes: Vec<ResourceChange>,
-    /// What happens once the leaving members have stopped.
+    /// The changes to apply once the leaving members have stopped.
     after_removal: Vec<ResourceChange>,
 }
 
@@ -284,7 +282,7 @@ fn placement_goal(
         internal: Some(internal_replicas),
         racks: racks.collect(),
         at_least: options.min_replication,
-        free: free_space::free_bytes(planner.input(), role, placement),
+        free: free_bytes(planner.input(), role, placement),
         throttle: options.throttle,
         begun: begun.to_vec(),
     }
@@ -294,13 +292,13 @@ fn placement_goal(
 /// repairs to `moves`.
 ///
 /// # Errors
-/// When members join or leave a quorum whose voters are fixed, or a quorum does not answer after
+/// When members join or leave a quorum whose voters are fixed, or a quorum does not respond after
 /// addresses have changed.
 pub(super) async fn add_vote_repairs(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
     moves: &mut MovesByRole,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let mut view = planner.cluster_view();
     let leaving = view.leaving.clone();
     view.members.extend(leaving);
@@ -349,7 +347,7 @@ pub(super) async fn add_vote_repairs(
     Ok(())
 }
 
-/// Returns `None` if the quorum does not answer, unless members have new addresses: then it fails.
+/// Returns `None` if the quorum does not respond. If members have new addresses, that is an error.
 async fn fetch_voter_status(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
@@ -357,7 +355,7 @@ async fn fetch_voter_status(
     driver: &dyn Voters,
     request: DriverRequest<'_>,
     members: &[&InstanceView],
-) -> Result<Option<VoterStatus>, CommandFailure> {
+) -> Result<Option<VoterStatus>, RunError> {
     let mut problem = match driver.voter_status(request, members).await {
         Ok(status) => return Ok(Some(status)),
         Err(problem) => problem,
@@ -365,15 +363,15 @@ async fn fetch_voter_status(
     debug!(%role, cause = problem.cause, "could not ask the voters");
 
     let mut changed = changed_addresses(planner.input(), placement);
-    changed.retain(|one| role.includes(&one.member));
+    changed.retain(|change| role.includes(&change.member));
     if changed.is_empty() {
-        // A step that changes voters reports the error itself; other plans do not need the answer.
+        // A step that changes voters reports the error itself; other plans do not need the status.
         return Ok(None);
     }
 
     // If a majority has kept its addresses, it will soon elect a leader again.
     if 2 * changed.len() < members.len() {
-        let mut retry = Retry::new("ask for the voters", TRY_EVERY).within(ELECTION);
+        let mut retry = Retry::new("ask for the voters", POLL_INTERVAL).within(ELECTION_TIMEOUT);
         while retry.pause_after(&problem.cause).await {
             problem = match driver.voter_status(request, members).await {
                 Ok(status) => return Ok(Some(status)),
@@ -384,8 +382,8 @@ async fn fetch_voter_status(
     Err(refusal(lost_voters_problem(role, &changed)))
 }
 
-fn refusal(problem: Problem) -> CommandFailure {
-    CommandFailure::new(FailureKind::Refused, problem)
+fn refusal(problem: Problem) -> RunError {
+    RunError::refused(problem)
 }
 
 /// The joining and leaving members of a role.

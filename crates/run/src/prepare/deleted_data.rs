@@ -6,19 +6,19 @@
 use std::collections::BTreeMap;
 
 use sdtd_facts::FactsRequest;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::units::format_rough_bytes;
 use sdtd_plan_model::{Plan, Step};
 
+use crate::error::{RunError, refuse_if_any};
 use crate::fleet::host_state_paths;
 use crate::observe::facts::collect_facts;
 use crate::observed::Observed;
 use crate::session::Session;
 
-/// Adds the sizes of the data that a plan deletes to it. Hosts are only asked if there are any.
+/// Stores in a plan the sizes of the data that it deletes. Only hosts with such data are queried.
 ///
 /// # Errors
 /// When a folder that the plan needs to be empty has data.
@@ -26,7 +26,7 @@ pub(super) async fn measure_deleted_data(
     session: &Session,
     observed: &Observed,
     plan: &mut Plan,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
     let mut guarded = Vec::new();
     for batch in plan.waves.iter().flat_map(|wave| &wave.batches) {
@@ -52,7 +52,7 @@ pub(super) async fn measure_deleted_data(
         }
     }
 
-    // A host that fails here fails in the run too, before anything of it is deleted.
+    // A host that fails here fails in the run too, before any of its data are deleted.
     let (facts, _) = collect_facts(&session.without_events(), requests).await;
     let mut problems = Vec::new();
     for (host, path, service) in guarded {
@@ -64,7 +64,7 @@ pub(super) async fn measure_deleted_data(
             problems.push(unwanted_deletion(session, service, host, path, bytes));
         }
     }
-    CommandFailure::if_any(FailureKind::Refused, problems)?;
+    refuse_if_any(problems)?;
 
     let sizes = facts.into_iter().map(|(host, facts)| (host, facts.sizes));
     plan.deleted_bytes = sizes.filter(|(_, sizes)| !sizes.is_empty()).collect();
@@ -86,12 +86,13 @@ fn unwanted_deletion(
     );
 
     let folder = session.config.catalog.service_folder(service);
-    let keeping = match folder.is_some_and(|folder| folder.descriptor.backup.is_some()) {
-        true => format!(
+    let keeping = if folder.is_some_and(|folder| folder.descriptor.backup.is_some()) {
+        format!(
             "To take them along, run `sdtd backup --only {service} --to DIR` before it, \
                  and `sdtd restore --only {service} --from DIR` after it"
-        ),
-        false => "Copy what you need of them first".to_owned(),
+        )
+    } else {
+        "Copy what you need of them first".to_owned()
     };
     Problem::new(ErrorCode::DataWouldBeDeleted, cause).with_help(format!(
             "with this change in the inventory, `sdtd deploy --delete-data {service}` deletes them. {keeping}"

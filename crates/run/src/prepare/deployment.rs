@@ -1,24 +1,21 @@
-//! Prepares the plan that makes the cluster what the inventory says.
+//! Prepares the plan that converges the cluster to the inventory.
 //!
-//! The order saves the user's time: what can be refused from the facts alone comes first, then
-//! downloads, which may take minutes, and last the questions to running services, whose answers
-//! should be fresh.
+//! The order saves the user's time: checks that need only the facts come first, then downloads,
+//! which may take minutes, and last the queries to running services, whose responses should be
+//! fresh.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use sdtd_inventory::HostReplacement;
-use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_plan::PlanInput;
-use sdtd_plan::input::plan_options::SecurityAction;
-use sdtd_plan::packages::extra_files::added_package_requests;
-use sdtd_plan::packages::{PackageOffers, missing_packages};
-use sdtd_plan::placement::Placement;
-use sdtd_plan::planner::removal_refusals;
-use sdtd_plan::transitions::packages_in_use::different_package_warnings;
-use sdtd_plan::transitions::relocation::{is_relocated, relocation_refusal};
+use sdtd_plan::{
+    PackageOffers, Placement, PlanInput, SecurityAction, added_package_requests,
+    different_package_warnings, is_relocated, missing_packages, relocation_refusal,
+    removal_refusals,
+};
 use sdtd_plan_model::Plan;
 
+use crate::error::{RunError, refuse_if_any};
 use crate::observe::connectors::observe_connectors;
 use crate::observe::jobs::observe_jobs;
 use crate::observe::observe_majority;
@@ -35,7 +32,7 @@ use super::foreign_things::refuse_foreign_things;
 use super::host_replacement::{check_may_replace, forget_replaced_hosts};
 use super::package_search::{FoundPackage, PackagePolicy, find_added_packages, find_packages};
 use super::package_verification::verify_packages;
-use super::planner::{RequestPlanner, plan_failure};
+use super::planner::RequestPlanner;
 use super::preflight::{
     check_hosts_before_downloads, require_fallback_packages, require_package_sources,
 };
@@ -53,7 +50,7 @@ pub(super) async fn prepare_deployment(
     session: &Session,
     request: &Request,
     package_policy: PackagePolicy,
-) -> Result<PreparedPlan, CommandFailure> {
+) -> Result<PreparedPlan, RunError> {
     let mut session = session.clone();
     if let RequestedAction::ReplaceHost { host, by, .. } = &request.action {
         let replacement = HostReplacement {
@@ -69,7 +66,7 @@ pub(super) async fn prepare_deployment(
         forget_replaced_hosts(&mut observed, &options.hosts_to_forget)?;
     }
     let refusals = removal_refusals(RequestPlanner::new(&session, request, &observed).input());
-    CommandFailure::if_any(FailureKind::Refused, refusals)?;
+    refuse_if_any(refusals)?;
 
     let security = prepare_security(&mut session, &mut observed, request.plan_options().security)?;
     for found in discover_unrecorded_values(&session, &observed).await? {
@@ -94,7 +91,7 @@ pub(super) async fn prepare_deployment(
 async fn plan_deployment(
     mut planner: RequestPlanner<'_>,
     package_policy: PackagePolicy,
-) -> Result<(Plan, PackageFiles), CommandFailure> {
+) -> Result<(Plan, PackageFiles), RunError> {
     let session = planner.session;
     let observed = planner.observed;
     let placement = session.planned_placement(observed);
@@ -105,11 +102,11 @@ async fn plan_deployment(
     session.events.emit_phase("plan");
     mark_instances_to_reinitialize(&mut planner, &packages)?;
     if let Some(problem) = relocation_refusal(planner.input(), &placement) {
-        return Err(CommandFailure::new(FailureKind::Refused, problem));
+        return Err(RunError::refused(problem));
     }
     let accepted_losses = check_may_reinitialize(&planner).await?;
 
-    // The services of a relocated cluster can't answer, and are stopped before anything else.
+    // The services of a relocated cluster can't respond, and are stopped before anything else.
     let stopped = is_relocated(planner.input()).then(|| observed.with_stopped_instances());
     let asked = RequestPlanner {
         observed: stopped.as_ref().unwrap_or(observed),
@@ -117,7 +114,7 @@ async fn plan_deployment(
         ..planner
     };
 
-    // All questions to the cluster at once: on a slow network each takes its time.
+    // Run all queries concurrently, since each round trip takes long on a slow network.
     let ((logins, unlisted_logins), (jobs, connectors), moves, mut resources, live, few_replicas) =
         tokio::try_join!(
             async { Ok(plan_logins(&asked).await) },
@@ -147,7 +144,7 @@ async fn plan_deployment(
         live: &live,
         ..planner.input()
     };
-    let mut plan = sdtd_plan::plan(input).map_err(plan_failure)?;
+    let mut plan = sdtd_plan::plan(input)?;
 
     plan.left.extend(unlisted_logins);
     let warnings = &mut plan.warnings;
@@ -179,7 +176,7 @@ async fn offer_packages(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
     package_policy: PackagePolicy,
-) -> Result<(PackageOffers, PackageFiles), CommandFailure> {
+) -> Result<(PackageOffers, PackageFiles), RunError> {
     let session = planner.session;
     let input = planner.input();
     let needed = missing_packages(input.cluster, input.catalog, placement, input.facts);
@@ -218,7 +215,7 @@ async fn offer_packages(
     Ok((offers, files))
 }
 
-/// A replaced host that does not answer may come back with its old data.
+/// A replaced host that is unreachable may come back with its old data.
 fn warn_of_replaced_hosts(session: &Session, observed: &Observed) {
     for (host, error) in &observed.lost {
         if observed.cluster.replaced.contains_key(host) {

@@ -4,12 +4,12 @@
 use serde_json::Value as Json;
 
 use sdtd_inventory::Cluster;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_plan::transitions::migrations::values_to_discover;
+use sdtd_plan::values_to_discover;
 
+use crate::error::RunError;
 use crate::observed::Observed;
 use crate::session::Session;
 
@@ -29,11 +29,11 @@ impl DiscoveredValue {
     }
 }
 
-/// Fails if a service does not answer, or the inventory has another value.
+/// Fails if a service does not respond, or the inventory has another value.
 pub(super) async fn discover_unrecorded_values(
     session: &Session,
     observed: &Observed,
-) -> Result<Vec<DiscoveredValue>, CommandFailure> {
+) -> Result<Vec<DiscoveredValue>, RunError> {
     let config = &session.config;
     let prober = session.create_prober(session.cluster_view(observed));
     let wanted = values_to_discover(&observed.cluster, &config.catalog, &observed.facts);
@@ -50,7 +50,7 @@ pub(super) async fn discover_unrecorded_values(
         let value = driver
             .discover_value(prober.driver_request(&action.action, service, None))
             .await
-            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+            .map_err(RunError::refused)?;
 
         let stated = &observed.cluster.services[service].settings[name];
         if !stated.is_null() && stated.as_str() != Some(value.as_str()) {
@@ -59,7 +59,7 @@ pub(super) async fn discover_unrecorded_values(
             );
             let help = format!("remove `{name}` from the inventory: sdtd gets it from {service}");
             let problem = Problem::new(ErrorCode::FixedSettingChanged, cause).with_help(help);
-            return Err(CommandFailure::new(FailureKind::Refused, problem));
+            return Err(RunError::refused(problem));
         }
 
         discovered.push(DiscoveredValue {

@@ -3,21 +3,21 @@
 use futures_util::future::join_all;
 
 use sdtd_catalog::descriptor::DriverAction;
-use sdtd_model::error::CommandFailure;
-use sdtd_plan::operations::dynamic_config_questions::dynamic_config_questions;
-use sdtd_plan_model::dynamic_config::{DriftByInstance, DynamicConfig};
+use sdtd_plan::dynamic_config_questions;
+use sdtd_plan_model::{DriftByInstance, DynamicConfig};
 
-use super::planner::{RequestPlanner, plan_failure};
+use super::planner::RequestPlanner;
+use crate::error::RunError;
 
-/// Asks the instances how these settings differ from the desired ones. Instances that do not answer
-/// are left out.
+/// Queries how each instance's dynamic settings differ from the desired ones. Instances that do not
+/// respond are left out.
 ///
 /// # Errors
 /// When a template can't be rendered.
 pub(super) async fn find_dynamic_drift(
     planner: &RequestPlanner<'_>,
-) -> Result<DriftByInstance, CommandFailure> {
-    let asked = dynamic_config_questions(planner.input()).map_err(plan_failure)?;
+) -> Result<DriftByInstance, RunError> {
+    let asked = dynamic_config_questions(planner.input())?;
     if asked.is_empty() {
         return Ok(DriftByInstance::new());
     }

@@ -2,11 +2,11 @@
 
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::transitions::{finalization, versions};
+use sdtd_plan::{feature_raise_after_finalization, versions_not_finalized};
 use sdtd_plan_model::ResourceChange;
 
+use crate::error::RunError;
 use crate::verify::Prober;
 
 use super::planner::RequestPlanner;
@@ -20,13 +20,11 @@ pub(super) async fn find_feature_raises(
     planner: &RequestPlanner<'_>,
     prober: &Prober,
     service: &ServiceName,
-) -> Result<Vec<ResourceChange>, CommandFailure> {
+) -> Result<Vec<ResourceChange>, RunError> {
     let input = planner.input();
-    let Some((raises, to)) = versions::feature_raise_after_finalization(
-        input,
-        service,
-        &finalization::versions_not_finalized(input),
-    ) else {
+    let Some((raises, to)) =
+        feature_raise_after_finalization(input, service, &versions_not_finalized(input))
+    else {
         return Ok(Vec::new());
     };
     let driver = planner.drivers().get(&raises.action.driver);
@@ -38,9 +36,9 @@ pub(super) async fn find_feature_raises(
     match driver.plan_feature_raise(driver_request, to).await {
         Ok(changes) => Ok(changes),
         Err(problem) if planner.options.upgrades_to_finalize.contains(service) => {
-            Err(CommandFailure::new(FailureKind::Refused, problem))
+            Err(RunError::refused(problem))
         }
-        // It was finalized before: a later run raises what is missing.
+        // An earlier run has finalized the version, so a later run can raise the missing features.
         Err(problem) => {
             debug!(%service, cause = problem.cause, "could not plan to raise the features");
             Ok(Vec::new())

@@ -7,13 +7,13 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::placement::Placement;
+use sdtd_plan::Placement;
 
 use super::data_moves::{DEFAULT_REPLICAS, ScalingRole};
 use super::planner::RequestPlanner;
 
 /// How many topics are named in the message.
-const NAMED: usize = 10;
+const MAX_LISTED_NAMES: usize = 10;
 
 /// Returns notes on the topics that could have more replicas, if members join or are rebalanced.
 ///
@@ -57,20 +57,23 @@ pub(super) async fn few_replicas_notes(
 
         let prober = planner.session.create_prober(view.clone());
         let driver_request = prober.driver_request(&action.action, &role.service, None);
-        // If the service does not answer, the code that depends on its answer reports that.
+        // These notes are optional. The planning that needs the service reports if it is down.
         let topics = driver
             .list_topics(driver_request)
             .await
             .inspect_err(|problem| debug!(%role, cause = problem.cause, "could not list topics"))
             .unwrap_or_default();
 
-        let most = view.members_of_role(role).count().min(DEFAULT_REPLICAS);
+        let replication_factor = view.members_of_role(role).count().min(DEFAULT_REPLICAS);
         let is_in_inventory =
             |topic: &TopicInfo| planner.observed.cluster.topics.contains_key(&topic.name);
         let few = topics
             .iter()
-            .filter(|t| !t.internal && t.replication < most && !is_in_inventory(t));
-        notes.extend(few_replicas_note(&few.collect::<Vec<_>>(), most));
+            .filter(|t| !t.internal && t.replication < replication_factor && !is_in_inventory(t));
+        notes.extend(few_replicas_note(
+            &few.collect::<Vec<_>>(),
+            replication_factor,
+        ));
     }
     notes
 }
@@ -79,7 +82,7 @@ fn sole_copies_note(service: &ServiceName, names: Vec<String>) -> Option<Problem
     if names.is_empty() {
         return None;
     }
-    let named = join_first(names, NAMED, ", ");
+    let named = join_first(names, MAX_LISTED_NAMES, ", ");
     let cause = format!(
         "{service}: these data have a single copy, so any lost disk takes a part of them: {named}"
     );
@@ -89,12 +92,13 @@ fn sole_copies_note(service: &ServiceName, names: Vec<String>) -> Option<Problem
     Some(Problem::new(ErrorCode::FewReplicas, cause).with_help(help))
 }
 
-fn few_replicas_note(few: &[&TopicInfo], most: usize) -> Option<Problem> {
+fn few_replicas_note(few: &[&TopicInfo], replication_factor: usize) -> Option<Problem> {
     let describe_topic = |topic: &&TopicInfo| format!("{} ({})", topic.name, topic.replication);
-    let named = join_first(few.iter().map(describe_topic), NAMED, ", ");
-    let text = format!("these topics have fewer than {most} replicas: {named}");
+    let named = join_first(few.iter().map(describe_topic), MAX_LISTED_NAMES, ", ");
+    let text = format!("these topics have fewer than {replication_factor} replicas: {named}");
     let help = format!(
-        "add replicas with `sdtd rebalance --replicas {most}`, or write the topics below `topics:` in the inventory"
+        "add replicas with `sdtd rebalance --replicas {replication_factor}`, or write the topics \
+         below `topics:` in the inventory"
     );
     (!few.is_empty()).then(|| Problem::new(ErrorCode::FewReplicas, text).with_help(help))
 }

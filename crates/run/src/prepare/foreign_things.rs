@@ -1,26 +1,21 @@
 //! Ends a run before it changes anything if the hosts have files or services that do not belong to
 //! the cluster.
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::{PlanInput, check, planner};
+use sdtd_plan::{PlanInput, foreign_thing_problems, host_checks};
 
+use crate::error::{RunError, refuse_if_any};
 use crate::observed::Observed;
 use crate::session::Session;
 
-use super::planner::plan_failure;
-
 /// Fails if no host has a ledger of this cluster, but files that sdtd did not create are at the
 /// cluster's paths: this may be the wrong inventory.
-pub(super) fn check_may_destroy(
-    session: &Session,
-    observed: &Observed,
-) -> Result<(), CommandFailure> {
+pub(super) fn check_may_destroy(session: &Session, observed: &Observed) -> Result<(), RunError> {
     if observed.facts.values().any(|facts| facts.ledger.is_some()) {
         return Ok(());
     }
-    let foreign = foreign_thing_problems(session.plan_input(observed))?;
+    let foreign = find_foreign_things(session.plan_input(observed))?;
     if foreign.is_empty() {
         return Ok(());
     }
@@ -33,16 +28,16 @@ pub(super) fn check_may_destroy(
     let problem = Problem::new(ErrorCode::NothingDeployed, cause)
         .with_log(log)
         .with_help(help);
-    Err(CommandFailure::new(FailureKind::Refused, problem))
+    Err(RunError::refused(problem))
 }
 
 /// Fails if files, units or other things that sdtd did not create are where the cluster needs to
 /// put its own.
-pub(super) fn refuse_foreign_things(input: PlanInput<'_>) -> Result<(), CommandFailure> {
-    CommandFailure::if_any(FailureKind::Refused, foreign_thing_problems(input)?)
+pub(super) fn refuse_foreign_things(input: PlanInput<'_>) -> Result<(), RunError> {
+    refuse_if_any(find_foreign_things(input)?)
 }
 
-fn foreign_thing_problems(input: PlanInput<'_>) -> Result<Vec<Problem>, CommandFailure> {
-    let checks = planner::host_checks(input).map_err(plan_failure)?;
-    Ok(check::foreign_thing_problems(&checks))
+fn find_foreign_things(input: PlanInput<'_>) -> Result<Vec<Problem>, RunError> {
+    let checks = host_checks(input)?;
+    Ok(foreign_thing_problems(&checks))
 }

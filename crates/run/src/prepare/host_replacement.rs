@@ -4,36 +4,33 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use sdtd_facts::HostRecord;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::hosts::current_instances;
-use sdtd_plan::transitions::host_replacement;
+use sdtd_plan::{hosts_being_replaced, unknown_host_refusal, valid_records};
 use sdtd_plan_model::InstanceView;
 
+use crate::error::RunError;
 use crate::observed::Observed;
 use crate::session::Session;
 
 /// How long each host tries to connect to a host that may be dead.
-const KNOCK: Duration = Duration::from_secs(3);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Fails if a host to be replaced is unknown or still alive, or its replacement is unreachable.
 pub(super) async fn check_may_replace(
     session: &Session,
     observed: &Observed,
-) -> Result<(), CommandFailure> {
-    if let Some(problem) =
-        host_replacement::unknown_host_refusal(&observed.cluster, &observed.facts)
-    {
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
+) -> Result<(), RunError> {
+    if let Some(problem) = unknown_host_refusal(&observed.cluster, &observed.facts) {
+        return Err(RunError::InvalidRequest(problem));
     }
 
-    let under_way = host_replacement::hosts_being_replaced(&observed.cluster, &observed.facts);
+    let under_way = hosts_being_replaced(&observed.cluster, &observed.facts);
     for host in &under_way {
         // A replacement may have died, too. The bound keeps damaged records from looping.
         let replaced = &observed.cluster.replaced;
-        let chain = std::iter::successors(Some(host), |one| Some(&replaced.get(*one)?.by));
+        let chain = std::iter::successors(Some(host), |old| Some(&replaced.get(*old)?.by));
         let by = chain.take(replaced.len() + 1).last().unwrap_or(host);
         if !observed.facts.contains_key(by) {
             let cause = format!("{by} is unreachable and can't replace {host}");
@@ -41,7 +38,7 @@ pub(super) async fn check_may_replace(
                 "set it up so that `ssh` reaches it, and run the same command again; if it has died during the replacement, run `sdtd replace {by} --with OTHER`"
             );
             let problem = Problem::new(ErrorCode::ReplacementUnreachable, cause).with_help(help);
-            return Err(CommandFailure::new(FailureKind::Unreachable, problem));
+            return Err(RunError::unreachable(problem));
         }
         if observed.is_lost(host) {
             check_is_dead(session, host, by, observed).await?;
@@ -53,13 +50,13 @@ pub(super) async fn check_may_replace(
 /// Treats these replaced hosts as if they were clean, so that the plan drops them from all records.
 ///
 /// # Errors
-/// When one of them was not replaced.
+/// When one of the hosts was not replaced.
 pub(super) fn forget_replaced_hosts(
     observed: &mut Observed,
     hosts: &BTreeSet<HostName>,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     for host in hosts {
-        // One that answers is cleaned by this run, which is better.
+        // A reachable host is not marked as gone, so that this run really cleans it.
         let is_lost = observed.is_lost(host);
         if let Some(replacement) = observed.cluster.replaced.get_mut(host) {
             replacement.gone |= is_lost;
@@ -68,27 +65,26 @@ pub(super) fn forget_replaced_hosts(
         }
 
         let cause = format!("--forget {host}: no record names it as a replaced host");
-        let help = match observed.cluster.is_listed(host) || is_lost {
-            true => format!("if it is dead, run `sdtd replace {host} --with OTHER` first"),
-            false => {
-                "leave out `--forget`: it is forgotten already, or has another name".to_owned()
-            }
+        let help = if observed.cluster.is_listed(host) || is_lost {
+            format!("if it is dead, run `sdtd replace {host} --with OTHER` first")
+        } else {
+            "leave out `--forget`: it is forgotten already, or has another name".to_owned()
         };
         let problem = Problem::new(ErrorCode::UnknownHost, cause).with_help(help);
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
+        return Err(RunError::InvalidRequest(problem));
     }
     Ok(())
 }
 
-/// A host that this machine can't reach may still be reachable for others. So they try to connect
-/// to the ports of its instances.
+/// A host that this machine can't reach may still be reachable for other hosts. So those try to
+/// connect to the ports of its instances.
 async fn check_is_dead(
     session: &Session,
     host: &HostName,
     replacement: &HostName,
     observed: &Observed,
-) -> Result<(), CommandFailure> {
-    let mut records = current_instances::valid_records(&observed.cluster, &observed.facts);
+) -> Result<(), RunError> {
+    let mut records = valid_records(&observed.cluster, &observed.facts);
     let Some(reach) = records.find_map(|record: &HostRecord| record.hosts.get(host)) else {
         return Ok(());
     };
@@ -106,16 +102,16 @@ async fn check_is_dead(
         .collect();
 
     let hosts = session.fleet.hosts();
-    let knocks = hosts
+    let dials = hosts
         .iter()
         .filter(|(from, _)| observed.facts.contains_key(*from));
-    let knocks = knocks.map(async |(from, remote)| {
+    let dials = dials.map(async |(from, remote)| {
         let reached = remote
-            .find_reachable_port(&reach.address, &ports, KNOCK)
+            .find_reachable_port(&reach.address, &ports, DIAL_TIMEOUT)
             .await;
         reached.map(|port| (from, port))
     });
-    let mut open = futures_util::future::join_all(knocks).await.into_iter();
+    let mut open = futures_util::future::join_all(dials).await.into_iter();
     let Some((from, port)) = open.find_map(|open| open) else {
         return Ok(());
     };
@@ -128,19 +124,11 @@ async fn check_is_dead(
     Ok(())
 }
 
-fn still_alive_error(
-    host: &HostName,
-    witness: &HostName,
-    port: u16,
-    id: &InstanceId,
-) -> CommandFailure {
+fn still_alive_error(host: &HostName, witness: &HostName, port: u16, id: &InstanceId) -> RunError {
     let cause = format!(
         "{host} is unreachable from this machine, but {witness} reaches its port {port}: {}.{} may still run there",
         id.service, id.role
     );
     let help = format!("switch {host} off permanently, or make `ssh` reach it again");
-    CommandFailure::new(
-        FailureKind::Refused,
-        Problem::new(ErrorCode::ReplacedHostAlive, cause).with_help(help),
-    )
+    RunError::refused(Problem::new(ErrorCode::ReplacedHostAlive, cause).with_help(help))
 }

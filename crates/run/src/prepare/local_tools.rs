@@ -2,22 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
-use sdtd_plan::PlanInput;
-use sdtd_plan::check::{CheckVerdict, HostCheck};
-use sdtd_plan::packages::missing_packages;
-use sdtd_plan::planning_context::planned_placement;
-use sdtd_plan::transitions::packages_in_use::{
-    hashes_in_use, hosts_lacking, remove_incomplete_sources,
+use sdtd_plan::{
+    CheckVerdict, HostCheck, PlanInput, hashes_in_use, hosts_lacking, missing_packages,
+    planned_placement, remove_incomplete_sources,
 };
 
+use crate::error::RunError;
 use crate::session::Session;
 
-use super::package_search::{open_user_packages, package_request};
+use super::package_search::{open_user_packages, request_for_key};
 
 /// The name of the check.
 const TOOLS: &str = "tools";
@@ -30,14 +27,14 @@ struct ConcernedPackages {
 }
 
 /// Checks what this machine needs for the packages that hosts lack. A missing tool fails the
-/// check, or warns if upstream's archives do instead. The list is empty if nothing is missing.
+/// check, or warns if upstream's archives can be used. The list is empty if nothing is missing.
 ///
 /// # Errors
 /// When the user's bundle is damaged, or the sources of a package can't be rendered.
 pub async fn check_local_tools(
     session: &Session,
     input: PlanInput<'_>,
-) -> Result<Vec<HostCheck>, CommandFailure> {
+) -> Result<Vec<HostCheck>, RunError> {
     let placement = planned_placement(input.cluster, input.catalog, input.facts);
     let needed = missing_packages(
         input.cluster,
@@ -47,13 +44,13 @@ pub async fn check_local_tools(
     );
     if !needed.is_empty() {
         let opened = open_user_packages(&session.config.package_cache, &session.events).await;
-        opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+        opened?;
     }
 
     let mut checks = Vec::new();
     let mut by_tool: BTreeMap<(LocalTool, CheckVerdict), ConcernedPackages> = BTreeMap::new();
     for key in needed {
-        let mut request = package_request(input, &key)?;
+        let mut request = request_for_key(input, &key)?;
         let service = &input.cluster.services[&key.0];
         request.in_use = hashes_in_use(input, service, &request);
         let lacking = remove_incomplete_sources(&mut request, input.cluster);
@@ -113,7 +110,7 @@ fn missing_tool_problem(
     packages: BTreeSet<String>,
 ) -> Problem {
     let command = tool.command();
-    let packages = Vec::from_iter(packages).join(", ");
+    let packages = packages.into_iter().collect::<Vec<_>>().join(", ");
     let install = format!(
         "install it here (on Debian: `sudo apt install {}`)",
         tool.debian_package()

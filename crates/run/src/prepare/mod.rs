@@ -11,7 +11,7 @@
 //! file. Preparing a plan changes nothing on a host.
 
 mod apt_availability;
-pub mod connections;
+pub(crate) mod connections;
 mod data_moves;
 mod deleted_data;
 mod deployment;
@@ -37,28 +37,25 @@ mod security;
 
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::PlanInput;
-use sdtd_plan::check::{CheckVerdict, damaged_block_checks, problems_with_verdict};
-use sdtd_plan::input::roll_options;
-use sdtd_plan::operations::host_fixes::{plan_fixes, plan_sudoers_rules};
-use sdtd_plan::operations::jobs::plan_job_action;
-use sdtd_plan::operations::start_stop::InstanceSelection;
-use sdtd_plan::operations::{destroy, start_stop};
-use sdtd_plan::planner::host_checks;
+use sdtd_plan::{
+    CheckVerdict, InstanceSelection, PlanInput, damaged_block_checks, host_checks, plan_destroy,
+    plan_fixes, plan_job_action, plan_restart, plan_start, plan_stop, plan_sudoers_rules,
+    problems_with_verdict, roll_option_refusals,
+};
 
+use crate::error::{RunError, refuse_if_any};
 use crate::observe::{observe_all, observe_majority};
 use crate::observed::Observed;
 use crate::session::Session;
 
 pub use apt_availability::check_apt_packages;
+pub use connections::{check_connections, test_connections};
 pub use local_tools::check_local_tools;
 pub use operator_access::check_operator_access;
 pub use outage::{OutagePolicy, check_outage};
 pub use package_search::{PackagePolicy, fetch_packages};
-pub use planner::plan_failure;
 pub use prepared_plan::{DriftPolicy, PreparedPlan};
 pub use recovery::wait_for_recovery;
 pub use request::{DataMoveOptions, DataRemoval, DeployOptions, Request, RequestedAction};
@@ -70,18 +67,16 @@ use planner::RequestPlanner;
 /// packages are fetched.
 ///
 /// # Errors
-/// When hosts can't be asked, a package is found nowhere, or there is no safe plan.
+/// When hosts are unreachable, a package is found nowhere, or there is no safe plan.
 pub async fn prepare_plan(
     session: &Session,
     request: &Request,
     package_policy: PackagePolicy,
-) -> Result<PreparedPlan, CommandFailure> {
-    // This future is large, and would be part of every caller's.
+) -> Result<PreparedPlan, RunError> {
+    // This future is large. Without the box it would inflate every caller's future.
     let plan = || Box::pin(plan_action(session, request, package_policy));
     let mut planned = plan().await;
-    let may_be_too_early = planned
-        .as_ref()
-        .is_err_and(|failure| failure.kind == FailureKind::Refused);
+    let may_be_too_early = matches!(planned, Err(RunError::Refused(_)));
     if may_be_too_early && Box::pin(wait_for_recovery(session)).await? {
         planned = plan().await;
     }
@@ -97,7 +92,7 @@ async fn plan_action(
     session: &Session,
     request: &Request,
     package_policy: PackagePolicy,
-) -> Result<PreparedPlan, CommandFailure> {
+) -> Result<PreparedPlan, RunError> {
     match &request.action {
         RequestedAction::Rollback => prepare_rollback(session, request).await,
         RequestedAction::Start(selection)
@@ -109,7 +104,7 @@ async fn plan_action(
         RequestedAction::FixHosts => {
             let observed = observe_majority(session).await?;
             let input = session.plan_input(&observed);
-            let plan = plan_fixes(input, &host_checks(input).map_err(plan_failure)?);
+            let plan = plan_fixes(input, &host_checks(input)?);
             Ok(PreparedPlan::new(session, request, observed, plan))
         }
         RequestedAction::AddSudoersRules(users) => {
@@ -132,10 +127,7 @@ async fn plan_action(
 
 /// Plans to restore the previous state that each host has kept. The inventory does not count here,
 /// since it may have changed since.
-async fn prepare_rollback(
-    session: &Session,
-    request: &Request,
-) -> Result<PreparedPlan, CommandFailure> {
+async fn prepare_rollback(session: &Session, request: &Request) -> Result<PreparedPlan, RunError> {
     let mut observed = observe_all(session).await?;
     if observed.facts.values().all(|host| host.record.is_none()) {
         return Err(no_previous_state("the cluster is not deployed"));
@@ -146,7 +138,7 @@ async fn prepare_rollback(
     // Only the planner gets the earlier cluster: the recheck must ask for the same facts as before.
     let earlier = Observed {
         cluster: sdtd_plan::cluster_before_last_change(session.plan_input(&observed))
-            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?,
+            .map_err(RunError::refused)?,
         ..observed.clone()
     };
     let planner = RequestPlanner::new(&session, request, &earlier);
@@ -156,7 +148,7 @@ async fn prepare_rollback(
         ..planner.input()
     };
 
-    let plan = sdtd_plan::plan(input).map_err(plan_failure)?;
+    let plan = sdtd_plan::plan(input)?;
     if plan.is_empty() {
         let reason = "nothing was changed since the first deployment";
         return Err(no_previous_state(reason));
@@ -168,7 +160,7 @@ async fn prepare_start_stop(
     session: &Session,
     request: &Request,
     selection: &InstanceSelection,
-) -> Result<PreparedPlan, CommandFailure> {
+) -> Result<PreparedPlan, RunError> {
     // The gates of a restart would wait for the instances of a host that is off.
     let observed = match request.action {
         RequestedAction::Restart(_) => observe_all(session).await?,
@@ -176,18 +168,18 @@ async fn prepare_start_stop(
     };
     let planner = RequestPlanner::new(session, request, &observed);
     let plan = match &request.action {
-        RequestedAction::Start(_) => start_stop::plan_start(planner.input(), selection),
-        RequestedAction::Stop(_) => start_stop::plan_stop(planner.input(), selection),
-        _ => start_stop::plan_restart(planner.input(), selection),
+        RequestedAction::Start(_) => plan_start(planner.input(), selection),
+        RequestedAction::Stop(_) => plan_stop(planner.input(), selection),
+        _ => plan_restart(planner.input(), selection),
     };
 
     if let Some(selector) = selection.first_unknown(&plan.view) {
         let cause = format!("`{selector}` matches no instance of this cluster");
         let problem = Problem::new(ErrorCode::UnknownInstance, cause);
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
+        return Err(RunError::InvalidRequest(problem));
     }
-    let refusals = roll_options::refusals(&plan, &session.config.catalog, &request.roll_options);
-    CommandFailure::if_any(FailureKind::Refused, refusals)?;
+    let refusals = roll_option_refusals(&plan, &session.config.catalog, &request.roll_options);
+    refuse_if_any(refusals)?;
 
     Ok(PreparedPlan::new(session, request, observed, plan))
 }
@@ -196,15 +188,15 @@ async fn prepare_destruction(
     session: &Session,
     request: &Request,
     removal: DataRemoval,
-) -> Result<PreparedPlan, CommandFailure> {
+) -> Result<PreparedPlan, RunError> {
     let observed = observe_all(session).await?;
     foreign_things::check_may_destroy(session, &observed)?;
     let checks = damaged_block_checks(&observed.cluster, &observed.facts);
     let damaged = problems_with_verdict(&checks, CheckVerdict::Fail);
-    CommandFailure::if_any(FailureKind::Refused, damaged)?;
+    refuse_if_any(damaged)?;
 
     warn_of_removed_hosts(session, &observed);
-    let plan = destroy::plan_destroy(session.plan_input(&observed), removal);
+    let plan = plan_destroy(session.plan_input(&observed), removal);
     Ok(PreparedPlan::new(session, request, observed, plan))
 }
 
@@ -239,11 +231,8 @@ fn warn_of_removed_hosts(session: &Session, observed: &Observed) {
     }
 }
 
-fn no_previous_state(reason: &str) -> CommandFailure {
+fn no_previous_state(reason: &str) -> RunError {
     let cause = format!("no host has an earlier state: {reason}");
     let problem = Problem::new(ErrorCode::NoPreviousState, cause);
-    CommandFailure::new(
-        FailureKind::Refused,
-        problem.with_help("`sdtd history` lists the runs from this machine"),
-    )
+    RunError::refused(problem.with_help("`sdtd history` lists the runs from this machine"))
 }

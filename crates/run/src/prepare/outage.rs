@@ -6,21 +6,20 @@ use tracing::debug;
 
 use sdtd_driver::{OutageImpact, PlannedStops};
 use sdtd_facts::Facts;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::hosts::role_moves::interrupted_moves;
-use sdtd_plan::transitions::relocation::{is_relocated, relocation_warning};
+use sdtd_plan::{interrupted_moves, is_relocated, relocation_warning};
 use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
 
+use crate::error::{RunError, refuse_if_any};
 use crate::observed::Observed;
 use crate::session::Session;
 
-/// How many of the unavailable things are named in the message.
-const NAMED: usize = 40;
+/// How many unavailable partitions, tables or files the message lists.
+const MAX_LISTED_NAMES: usize = 40;
 /// The option by which the user accepts the outage.
-const ACCEPT: &str = "--accept-unavailable";
+const ACCEPT_OPTION: &str = "--accept-unavailable";
 
 /// What happens to a plan whose restarts would make data unavailable for a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,9 +40,9 @@ pub async fn check_outage(
     plan: &Plan,
     observed: &Observed,
     policy: OutagePolicy,
-) -> Result<Vec<Problem>, CommandFailure> {
+) -> Result<Vec<Problem>, RunError> {
     let mut notes = Vec::new();
-    // The plan says itself that everything stops, and the services may be unable to answer.
+    // A relocation already warns that everything stops, and the services may not respond.
     let input = session.plan_input(observed);
     if is_relocated(input) && plan.warnings.contains(&relocation_warning(input)) {
         return Ok(notes);
@@ -52,8 +51,7 @@ pub async fn check_outage(
     let mut refused = Vec::new();
     for (service, members) in stopped_instances(plan, &observed.facts) {
         let outage = assess_service_outage(session, plan, observed, &service, &members).await;
-        let mut outage =
-            outage.map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        let mut outage = outage.map_err(RunError::refused)?;
         let sole_copies = find_unavailable_data(session, plan, &observed.facts, &members).await;
         outage.unavailable.extend(sole_copies);
         refused.extend(outage.forbidden);
@@ -70,14 +68,15 @@ pub async fn check_outage(
             }
             OutagePolicy::Refuse => {
                 let help = format!(
-                    "continue with `{ACCEPT}` (no data are lost, and all are available again afterwards), or add replicas first"
+                    "continue with `{ACCEPT_OPTION}` (no data are lost, and all are available \
+                     again afterwards), or add replicas first"
                 );
                 refused.push(problem.with_help(help));
             }
         }
     }
 
-    CommandFailure::if_any(FailureKind::Refused, refused)?;
+    refuse_if_any(refused)?;
     Ok(notes)
 }
 
@@ -102,7 +101,7 @@ async fn assess_service_outage(
     let begun = journal.values().flat_map(|begun| &begun.changes);
     let begun: Vec<&ResourceChange> = begun.collect();
 
-    // If security changes, the instances can't be reached yet as the plan's own view says.
+    // If security changes, the instances can't be reached yet with the plan's final view.
     let first_view = plan.waves.iter().find_map(|wave| wave.view.as_deref());
     let prober = session.create_prober(first_view.unwrap_or(&plan.view).clone());
     let driver_request = prober.driver_request(&action.action, service, None);
@@ -135,7 +134,7 @@ async fn find_unavailable_data(
             continue;
         };
 
-        // A restart loses nothing, and may be what repairs a service that does not answer.
+        // A restart loses nothing, and may be what repairs a service that does not respond.
         match prober.find_sole_copies(hook, &members, &[]).await {
             Ok(found) => names.extend(found),
             Err(problem) => debug!(?problem, "could not list data with a single copy"),
@@ -188,8 +187,8 @@ fn unavailable_problem(service: &ServiceName, what: &[String]) -> Problem {
         "{service}: data with a single replica are unavailable while its member restarts: {} in total",
         what.len()
     );
-    let mut log: Vec<String> = what.iter().take(NAMED).cloned().collect();
-    let more = what.len().saturating_sub(NAMED);
+    let mut log: Vec<String> = what.iter().take(MAX_LISTED_NAMES).cloned().collect();
+    let more = what.len().saturating_sub(MAX_LISTED_NAMES);
     log.extend((more > 0).then(|| format!("and {more} more")));
     Problem::new(ErrorCode::ServiceInterrupted, cause).with_log(log)
 }

@@ -7,17 +7,15 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::EventSink;
 use sdtd_packages::{PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest};
-use sdtd_plan::PlanInput;
-use sdtd_plan::packages;
-use sdtd_plan::packages::extra_files::AddedPackageRequests;
-use sdtd_plan::packages::{AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers};
-use sdtd_plan::transitions::packages_in_use::{hashes_in_use, remove_incomplete_sources};
+use sdtd_plan::{
+    AddedPackageRequests, AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers,
+    PlanInput, apt_packages, hashes_in_use, package_request, remove_incomplete_sources,
+};
 
+use crate::error::{RunError, fail_if_any};
 use crate::observed::Observed;
 use crate::session::Session;
 
@@ -45,7 +43,7 @@ impl FoundPackage {
     }
 }
 
-/// Looks for a package in the cache, or with `fetch` downloads or builds it. If that brings
+/// Looks for a package in the cache, or with `fetch` downloads or builds it. If that yields
 /// nothing, it falls back on `apt_packages`.
 async fn find_package(
     package_cache: &PackageCache,
@@ -79,7 +77,7 @@ async fn find_package(
     }
 }
 
-/// Downloads or builds those of these packages that are not cached, all at once, and reports the
+/// Downloads or builds those of these packages that are not cached, concurrently, and reports the
 /// progress.
 ///
 /// # Errors
@@ -108,7 +106,7 @@ pub async fn fetch_packages(
     let mut problems = Vec::new();
     for result in tasks.join_all().await {
         match result {
-            Ok(one) => found.push(one),
+            Ok(package) => found.push(package),
             Err(problem) => problems.push(problem),
         }
     }
@@ -177,24 +175,24 @@ fn to_package_file(archive: &PackageArchive) -> PackageFile {
     }
 }
 
-/// Finds these packages, all at once. Those that this machine lacks are fetched, or left out under
+/// Finds these packages concurrently. Those that this machine lacks are fetched, or left out under
 /// [`PackagePolicy::OnlyName`].
 pub(super) async fn find_packages(
     session: &Session,
     observed: &Observed,
     keys: BTreeSet<PackageKey>,
     package_policy: PackagePolicy,
-) -> Result<Vec<(PackageKey, FoundPackage)>, CommandFailure> {
+) -> Result<Vec<(PackageKey, FoundPackage)>, RunError> {
     let opened = open_user_packages(&session.config.package_cache, &session.events).await;
-    opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+    opened?;
 
     let mut tasks = JoinSet::new();
     for key in keys {
-        let mut request = package_request(session.plan_input(observed), &key)?;
+        let mut request = request_for_key(session.plan_input(observed), &key)?;
         let service = &observed.cluster.services[&key.0];
         request.in_use = hashes_in_use(session.plan_input(observed), service, &request);
         remove_incomplete_sources(&mut request, &observed.cluster);
-        let apt_packages = packages::apt_packages(&session.config.catalog, service, key.1.arch);
+        let apt_packages = apt_packages(&session.config.catalog, service, key.1.arch);
 
         let package_cache = Arc::clone(&session.config.package_cache);
         let events = session.events.clone();
@@ -209,36 +207,35 @@ pub(super) async fn find_packages(
     let mut problems = Vec::new();
     for result in tasks.join_all().await {
         match result {
-            Ok(one) => found.extend(one),
+            Ok(package) => found.extend(package),
             Err(problem) => problems.push(problem),
         }
     }
     found.sort_by(|a, b| a.0.cmp(&b.0));
-    CommandFailure::if_any(FailureKind::Failed, problems)?;
+    fail_if_any(problems)?;
     Ok(found)
 }
 
 /// Returns the request by which a service's package is searched for.
-pub(super) fn package_request(
+pub(super) fn request_for_key(
     input: PlanInput<'_>,
     key: &PackageKey,
-) -> Result<PackageRequest, CommandFailure> {
+) -> Result<PackageRequest, RunError> {
     let wanted = &input.cluster.services[&key.0];
-    packages::package_request(input.catalog, wanted, key.1.clone())
-        .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
+    package_request(input.catalog, wanted, key.1.clone()).map_err(RunError::Render)
 }
 
-/// Makes the packages that the inventory adds to services and that hosts lack, and adds the
-/// archives to `packages` and `files`. Libraries are only downloaded under [`PackagePolicy::Fetch`].
+/// Builds the packages that the inventory adds to services and that hosts lack, and adds the
+/// archives to `packages` and `files`. Only [`PackagePolicy::Fetch`] downloads libraries.
 pub(super) async fn find_added_packages(
     session: &Session,
     requests: AddedPackageRequests,
     package_policy: PackagePolicy,
     packages: &mut PackageOffers,
     files: &mut BTreeMap<String, PathBuf>,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let package_cache = &session.config.package_cache;
-    let failed = |problem| CommandFailure::new(FailureKind::Failed, problem);
+    let failed = RunError::from;
     let mut archives = Vec::new();
     for (key, request) in requests.files {
         let packed = package_cache.resolve(&request, &|_| {}).await;

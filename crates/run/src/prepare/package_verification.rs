@@ -8,25 +8,24 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use sdtd_host::RemoteHost;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_packages::{PackageArchive, file_checksums};
-use sdtd_plan::hosts::platform::host_platform;
-use sdtd_plan::packages;
-use sdtd_plan::packages::PackageKey;
+use sdtd_plan::{PackageKey, host_platform, packages_on_hosts, wheels_hash_of_service};
 
+use crate::error::RunError;
 use crate::observed::Observed;
 use crate::session::Session;
 
 use super::package_search::{FoundPackage, PackagePolicy, find_packages};
 
-/// The longest that a host may take to read a package's files.
-const WITHIN: Duration = Duration::from_secs(300);
+/// How long a host may take to checksum a package's files.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(300);
 /// The exit code of a shell for a program that is not installed.
 const COMMAND_NOT_FOUND: i32 = 127;
-/// Precedes a file in `bin` that is no script. The starters that sdtd adds there are in no archive.
+/// Marks a file in `bin` that has no shebang. The launcher scripts that sdtd adds there are not in
+/// the archive and so have no checksum; a missing shebang shows that one is damaged.
 const NO_SCRIPT: &str = "@no-script ";
 
 /// Has the hosts compare their packages with the archives, and adds the damaged files to their
@@ -38,11 +37,10 @@ pub(super) async fn verify_packages(
     session: &Session,
     observed: &mut Observed,
     package_policy: PackagePolicy,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let catalog = &session.config.catalog;
     let placement = session.planned_placement(observed);
-    let installed =
-        packages::packages_on_hosts(&observed.cluster, catalog, &placement, &observed.facts);
+    let installed = packages_on_hosts(&observed.cluster, catalog, &placement, &observed.facts);
     let keys = installed.iter().map(|(_, key, _)| key.clone()).collect();
     let archives = local_archives(session, keys, observed, package_policy).await?;
 
@@ -50,7 +48,7 @@ pub(super) async fn verify_packages(
     for (host, key, home) in installed {
         let service = &observed.cluster.services[&key.0];
         let platform = host_platform(&observed.facts[&host]);
-        let wheels = packages::wheels_hash_of_service(catalog, service, &platform);
+        let wheels = wheels_hash_of_service(catalog, service, &platform);
         let has_same_wheels = wheels.is_some_and(|hash| home.contains(&hash));
         let archive = archives
             .get(&key)
@@ -65,16 +63,16 @@ pub(super) async fn verify_packages(
             continue;
         };
 
-        let sums = Arc::clone(&archive.sums);
+        let checksums = Arc::clone(&archive.checksums);
         let hosts = session.fleet.hosts();
         tasks.spawn(async move {
-            let answer = find_damaged_files(hosts.get(&host)?, &home, &sums).await;
-            Some((host, key.0, home, answer))
+            let result = find_damaged_files(hosts.get(&host)?, &home, &checksums).await;
+            Some((host, key.0, home, result))
         });
     }
 
-    for (host, service, home, answer) in tasks.join_all().await.into_iter().flatten() {
-        match answer {
+    for (host, service, home, result) in tasks.join_all().await.into_iter().flatten() {
+        match result {
             Ok(damaged) if damaged.is_empty() => {}
             Ok(damaged) => {
                 let tree = home.rsplit('/').next().unwrap_or_default().to_owned();
@@ -103,16 +101,14 @@ async fn local_archives(
     keys: BTreeSet<PackageKey>,
     observed: &Observed,
     package_policy: PackagePolicy,
-) -> Result<BTreeMap<PackageKey, LocalArchive>, CommandFailure> {
+) -> Result<BTreeMap<PackageKey, LocalArchive>, RunError> {
     let mut archives = BTreeMap::new();
     for (key, found) in find_packages(session, observed, keys, package_policy).await? {
         let FoundPackage::File(artifact) = found else {
             continue;
         };
         let read = tokio::task::spawn_blocking(move || LocalArchive::open(&artifact)).await;
-        let archive = read.map_err(|e| {
-            CommandFailure::from_error(FailureKind::Failed, ErrorCode::InternalError, e)
-        })?;
+        let archive = read?;
         archives.insert(key, archive?);
     }
     Ok(archives)
@@ -122,16 +118,18 @@ async fn local_archives(
 async fn find_damaged_files(
     remote: &RemoteHost,
     home: &str,
-    sums: &str,
+    checksums: &str,
 ) -> Result<BTreeSet<String>, String> {
-    let script = verify_script(home, sums);
+    let script = verify_script(home, checksums);
     let mut damaged = BTreeSet::new();
     let mut add_path = |line: &str| match line.strip_prefix(NO_SCRIPT) {
         // The archive's own programs have checksums.
-        Some(path) if sums.contains(&format!("  {path}\n")) => {}
+        Some(path) if checksums.contains(&format!("  {path}\n")) => {}
         path => _ = damaged.insert(path.unwrap_or(line).to_owned()),
     };
-    let ended = remote.run_script(&script, WITHIN, &mut add_path).await;
+    let ended = remote
+        .run_script(&script, VERIFY_TIMEOUT, &mut add_path)
+        .await;
 
     match ended {
         Ok(Some(0)) => Ok(damaged),
@@ -147,28 +145,25 @@ async fn find_damaged_files(
 /// The checksum of a package archive on this machine, and those of the files in it.
 struct LocalArchive {
     sha256: String,
-    /// The checksums of its files, as `sha256sum -c` reads them.
-    sums: Arc<str>,
+    /// The checksums of the archive's files, as `sha256sum -c` reads them.
+    checksums: Arc<str>,
 }
 
 impl LocalArchive {
-    fn open(archive: &PackageArchive) -> Result<Self, CommandFailure> {
-        let content = file_checksums(archive);
-        let content = content.map_err(|e| {
-            CommandFailure::from_cause(FailureKind::Failed, e.code(), e.to_string())
-        })?;
+    fn open(archive: &PackageArchive) -> Result<Self, RunError> {
+        let content = file_checksums(archive)?;
 
-        let mut sums = String::new();
+        let mut checksums = String::new();
         for (path, sum) in content.iter() {
-            let _ = writeln!(sums, "{sum}  {path}");
+            let _ = writeln!(checksums, "{sum}  {path}");
         }
         Ok(Self {
             sha256: archive.sha256.clone(),
-            sums: sums.into(),
+            checksums: checksums.into(),
         })
     }
 
-    /// The name of a package's folder has the beginning of its archive's hash.
+    /// The name of a package's folder contains a prefix of its archive's SHA-256.
     fn is_source_of(&self, home: &str) -> bool {
         self.sha256
             .get(..12)
@@ -177,11 +172,11 @@ impl LocalArchive {
 }
 
 /// Returns a script that prints the name of each damaged or missing file of a package.
-fn verify_script(home: &str, sums: &str) -> String {
+fn verify_script(home: &str, checksums: &str) -> String {
     // BusyBox has no `--quiet`.
     format!(
         "export LC_ALL=C\nif command -v sha256sum >/dev/null; then\n\
-         cd {} && sha256sum -c 2>/dev/null <<'SUMS' | sed '/: OK$/d; s/: FAILED.*$//'\n{sums}SUMS\n\
+         cd {} && sha256sum -c 2>/dev/null <<'SUMS' | sed '/: OK$/d; s/: FAILED.*$//'\n{checksums}SUMS\n\
          code=$?\n\
          for tool in bin/*; do\n\
            if [ -f \"$tool\" ] && [ ! -L \"$tool\" ] && ! head -c 2 \"$tool\" | grep -q '#!'; then echo \"{NO_SCRIPT}$tool\"; fi\n\
@@ -200,15 +195,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn damaged_files_are_named_and_a_host_without_sha256sum_does_not_pass() {
+    fn damaged_files_are_listed_and_missing_sha256sum_fails_the_check() {
         let sum = sha256_hex("good");
-        let sums = format!("{sum}  good\n{sum}  damaged\n{sum}  missing\n");
+        let checksums = format!("{sum}  good\n{sum}  damaged\n{sum}  missing\n");
         for mut test in ShellTest::in_each_shell() {
             test.write("kit/good", "good");
             test.write("kit/damaged", "bad");
             test.write("kit/bin/starter", "#!/bin/sh\n");
             test.write("kit/bin/emptied", "");
-            let script = verify_script(&test.path_text("kit"), &sums);
+            let script = verify_script(&test.path_text("kit"), &checksums);
             let output = test.run(&script);
             assert_eq!(
                 (output.code, output.stdout.as_str()),

@@ -1,11 +1,8 @@
-//! What all questions to running services share while one plan is prepared.
+//! The context that all queries to running services share while one plan is prepared.
 
 use sdtd_catalog::{Catalog, RoleSpec};
 use sdtd_driver::DriverRegistry;
-use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::view::cluster_view::cluster_view;
-use sdtd_plan::{PlanError, PlanInput, PlanOptions};
+use sdtd_plan::{PlanInput, PlanOptions, cluster_view};
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
 use crate::observed::Observed;
@@ -33,7 +30,7 @@ impl<'s> RequestPlanner<'s> {
         }
     }
 
-    /// Returns the planner's input, without packages and without the answers of running services.
+    /// Returns the planner's input, without packages and without responses of running services.
     pub(super) fn input(&self) -> PlanInput<'_> {
         PlanInput {
             options: &self.options,
@@ -64,18 +61,5 @@ impl<'s> RequestPlanner<'s> {
     pub(super) fn is_running(&self, instance: &InstanceView) -> bool {
         let host = self.observed.facts.get(&instance.id.host);
         host.is_some_and(|host| host.is_unit_running(&instance.unit))
-    }
-}
-
-/// Converts an error of the planner: a template that can't be rendered is a mistake of the user's,
-/// an unsafe change a refusal, and a failed check of the hosts a failure.
-#[must_use]
-pub fn plan_failure(error: PlanError) -> CommandFailure {
-    match error {
-        PlanError::Render(error) => {
-            CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, error)
-        }
-        PlanError::Refused(problems) => CommandFailure::of_problems(FailureKind::Refused, problems),
-        PlanError::Blocked(problems) => CommandFailure::of_problems(FailureKind::Failed, problems),
     }
 }

@@ -1,18 +1,18 @@
 //! Checks the hosts and this machine before packages are downloaded, which may take minutes.
 
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::Problem;
-use sdtd_plan::check::{CheckVerdict, JOBS, missing_apt_packages, problems_with_verdict};
-use sdtd_plan::packages::PackageOffers;
-use sdtd_plan::{PlanError, PlanInput, planner};
+use sdtd_plan::{
+    CheckVerdict, JOBS_CHECK, PackageOffers, PlanError, PlanInput, host_checks,
+    missing_apt_packages, problems_with_verdict,
+};
 
+use crate::error::RunError;
 use crate::session::Session;
 
 use super::apt_availability::check_apt_packages;
 use super::local_tools::check_local_tools;
-use super::planner::plan_failure;
 
-/// Checks that the packages which hosts lack can be had, as far as that is known without a
+/// Checks that the packages which hosts lack are available, as far as that is known without a
 /// download. Returns the warnings.
 ///
 /// # Errors
@@ -21,7 +21,7 @@ use super::planner::plan_failure;
 pub(super) async fn require_package_sources(
     session: &Session,
     input: PlanInput<'_>,
-) -> Result<Vec<Problem>, CommandFailure> {
+) -> Result<Vec<Problem>, RunError> {
     let mut checks = check_local_tools(session, input).await?;
     checks.extend(check_apt_packages(session, input, &PackageOffers::new()).await);
     let mut missing = problems_with_verdict(&checks, CheckVerdict::Fail);
@@ -32,19 +32,19 @@ pub(super) async fn require_package_sources(
     if let Err(PlanError::Blocked(problems)) = sdtd_plan::plan(input) {
         missing.extend(problems);
     }
-    Err(plan_failure(PlanError::Blocked(missing)))
+    Err(RunError::Failed(missing))
 }
 
 /// Checks the packages for which `offers` fall back on the hosts' distribution, since their
 /// other sources have failed.
 ///
 /// # Errors
-/// When a host can't get one.
+/// When a host can't get such a package.
 pub(super) async fn require_fallback_packages(
     session: &Session,
     input: PlanInput<'_>,
     offers: &PackageOffers,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let checked = missing_apt_packages(input, &PackageOffers::new());
     if missing_apt_packages(input, offers) == checked {
         return Ok(());
@@ -55,25 +55,25 @@ pub(super) async fn require_fallback_packages(
     if missing.is_empty() {
         return Ok(());
     }
-    Err(plan_failure(PlanError::Blocked(missing)))
+    Err(RunError::Failed(missing))
 }
 
 /// Fails if a host does not pass the preflight checks.
 ///
-/// For a deployed cluster only those of memory and jobs count. Whatever else is in the way there
+/// For a deployed cluster, only the checks of memory and jobs count. Any other obstacle there
 /// may belong to the cluster, and be removed by the plan.
-pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), CommandFailure> {
+pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), RunError> {
     // The plan reports what can't be rendered.
-    let Ok(mut checks) = planner::host_checks(input) else {
+    let Ok(mut checks) = host_checks(input) else {
         return Ok(());
     };
     if input.facts.values().any(|facts| facts.record.is_some()) {
-        checks.retain(|check| check.what == "memory" || check.what == JOBS);
+        checks.retain(|check| check.what == "memory" || check.what == JOBS_CHECK);
     }
 
     let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);
     if blocked.is_empty() {
         return Ok(());
     }
-    Err(plan_failure(PlanError::Blocked(blocked)))
+    Err(RunError::Failed(blocked))
 }

@@ -29,7 +29,7 @@ pub struct PreparedPlan {
     pub plan: Plan,
     /// The packages that the plan uploads, by SHA-256.
     pub files: BTreeMap<String, PathBuf>,
-    /// The hosts as they were when the plan was made. It leaves the missing ones as they are.
+    /// The hosts as they were when the plan was made. The plan skips the missing hosts.
     pub observed: Observed,
     /// The operator's secrets, with those that were generated for this plan. They must be saved
     /// before it is executed.
@@ -59,8 +59,8 @@ impl PreparedPlan {
         }
     }
 
-    /// Returns the session in which the run goes on: it has this plan's secrets, and further plans
-    /// make the same choices, such as that of a new certificate authority.
+    /// Returns the session in which the run continues: it has this plan's secrets, and further
+    /// plans make the same choices, such as that of a new certificate authority.
     #[must_use]
     pub fn continue_session(&self, session: &Session) -> Session {
         Session {

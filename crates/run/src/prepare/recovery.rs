@@ -1,5 +1,5 @@
 //! Waits for instances that are starting after a power cut, so that the interrupted command can be
-//! run again as soon as the hosts answer.
+//! run again as soon as the hosts are reachable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{ClusterView, InstanceView};
 
+use crate::error::RunError;
 use crate::fleet::host_state_paths;
 use crate::observe::observe_majority;
 use crate::observed::Observed;
@@ -27,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const MAX_RESTARTS: u32 = 3;
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Prints each unit that `templates/_lib/track-boots.sh` has found cut off before this boot, with
-/// the seconds since it came back. It runs in the folder of the units' state.
+/// Prints each unit that `templates/_lib/track-boots.sh` has marked as hit by a power cut before
+/// this boot, with the seconds since it restarted. Runs in the directory of the units' state.
 const LIST_RECOVERED_UNITS: &str = r#"
 read -r uptime _ </proc/uptime
 for unit in *; do
@@ -38,12 +38,12 @@ for unit in *; do
   fi
 done"#;
 
-/// Waits until the instances that have just come back from a power cut are healthy, or have had
-/// their time. Returns whether there were any.
+/// Waits until the instances that have just come back from a power cut are healthy, or their
+/// deadlines expire. Returns whether there were such instances.
 ///
 /// # Errors
-/// When most hosts can't be asked, or the run is interrupted.
-pub async fn wait_for_recovery(session: &Session) -> Result<bool, CommandFailure> {
+/// When no majority of the hosts is reachable, or the run is interrupted.
+pub async fn wait_for_recovery(session: &Session) -> Result<bool, RunError> {
     let deadlines = find_deadlines(session).await;
     if deadlines.is_empty() {
         return Ok(false);
@@ -82,7 +82,7 @@ pub async fn wait_for_recovery(session: &Session) -> Result<bool, CommandFailure
         tokio::select! {
             () = sleep(POLL_INTERVAL) => {}
             () = session.stop.wait_until_requested() => {
-                return Err(CommandFailure::of_problems(FailureKind::Interrupted, Vec::new()));
+                return Err(RunError::Interrupted(Vec::new()));
             }
         }
     }
@@ -103,7 +103,7 @@ fn recovery_time(session: &Session) -> Duration {
     RECOVERY_TIME * session.config.patience
 }
 
-/// Returns until when each unit that is recovering may take, by host and unit.
+/// Returns the deadline of each recovering unit, by host and unit.
 async fn find_deadlines(session: &Session) -> BTreeMap<(HostName, String), Instant> {
     let recovery_time = recovery_time(session);
     let state_paths = &host_state_paths(&session.inventory);

@@ -7,22 +7,21 @@ use tracing::debug;
 
 use sdtd_catalog::descriptor::DataFolderSpec;
 use sdtd_driver::ProbeAnswer;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::PlanInput;
-use sdtd_plan::hosts::role_moves::instances_to_reinitialize;
-use sdtd_plan::packages::PackageOffers;
-use sdtd_plan::planner::instances_with_lost_data;
-use sdtd_plan::transitions::host_replacement;
+use sdtd_plan::{
+    PackageOffers, PlanInput, instances_to_reinitialize, instances_with_lost_data,
+    replacements_to_start,
+};
 use sdtd_plan_model::InstanceView;
 
+use crate::error::{RunError, refuse_if_any};
 use crate::observed::Observed;
 use crate::verify::Prober;
 
-use super::planner::{RequestPlanner, plan_failure};
+use super::planner::RequestPlanner;
 use super::request::RequestedAction;
 
 type PartitionsByTopic = BTreeMap<String, Vec<i32>>;
@@ -39,7 +38,7 @@ const MAX_NAMED: usize = 20;
 pub(super) fn mark_instances_to_reinitialize(
     planner: &mut RequestPlanner<'_>,
     packages: &PackageOffers,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let Observed { cluster, facts, .. } = planner.observed;
     let interrupted = instances_to_reinitialize(cluster, facts);
     planner
@@ -47,7 +46,7 @@ pub(super) fn mark_instances_to_reinitialize(
         .instances_to_reinitialize
         .extend(interrupted);
 
-    let taken_over = host_replacement::replacements_to_start(cluster, facts);
+    let taken_over = replacements_to_start(cluster, facts);
     if !taken_over.is_empty() {
         mark_lost_instances(planner, packages, |id| taken_over.contains(id))?;
     }
@@ -61,8 +60,7 @@ pub(super) fn mark_instances_to_reinitialize(
             "give it a new disk with the same name and address, and run the same command again; or \
              add another host to `hosts:`, and run `sdtd replace {host} --with OTHER`"
         );
-        return Err(CommandFailure::new(
-            FailureKind::Unreachable,
+        return Err(RunError::unreachable(
             Problem::new(ErrorCode::ReplacementUnreachable, cause).with_help(help),
         ));
     }
@@ -73,12 +71,12 @@ fn mark_lost_instances(
     planner: &mut RequestPlanner<'_>,
     packages: &PackageOffers,
     is_selected: impl Fn(&InstanceId) -> bool,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let input = PlanInput {
         packages,
         ..planner.input()
     };
-    let mut lost = instances_with_lost_data(input).map_err(plan_failure)?;
+    let mut lost = instances_with_lost_data(input)?;
     lost.retain(is_selected);
     planner.options.instances_to_reinitialize.extend(lost);
     Ok(())
@@ -87,14 +85,13 @@ fn mark_lost_instances(
 /// Checks that other members have the data of the instances that start empty, and returns a warning
 /// for each loss that the user has accepted.
 ///
-/// Problems that end by waiting are no reason to fail: each instance waits for them when it is its
-/// turn.
+/// Transient problems are no reason to fail: each instance's gate waits for them to end.
 ///
 /// # Errors
-/// When something else would be lost: all of it is named.
+/// When data would be lost without the user's consent. The failure lists all such data.
 pub(super) async fn check_may_reinitialize(
     planner: &RequestPlanner<'_>,
-) -> Result<Vec<Problem>, CommandFailure> {
+) -> Result<Vec<Problem>, RunError> {
     let mut warnings = Vec::new();
     if planner.options.instances_to_reinitialize.is_empty() {
         return Ok(warnings);
@@ -118,7 +115,7 @@ pub(super) async fn check_may_reinitialize(
 
         let accepted = &planner.options.accepted_losses;
         let members = prober.view.instances_of_service(&id.service);
-        let is_alone = members.filter(|one| one.id.role == id.role).count() == 1;
+        let is_alone = members.filter(|peer| peer.id.role == id.role).count() == 1;
         if is_alone && (data.is_restored_by_peers(&id.role) || data.sole_copies_hook.is_some()) {
             match check_loss_of_only_copy(planner, id, data) {
                 Ok(warning) => warnings.push(warning),
@@ -144,7 +141,7 @@ pub(super) async fn check_may_reinitialize(
                 debug!(cause = problem.cause, "could not list sole replicas");
                 PartitionsByTopic::new()
             }
-            Err(problem) => return Err(CommandFailure::new(FailureKind::Refused, problem)),
+            Err(problem) => return Err(RunError::refused(problem)),
         };
         if !lost.is_empty() {
             let problem = loss_problem(planner, id, &lost);
@@ -165,7 +162,7 @@ pub(super) async fn check_may_reinitialize(
             }
         }
     }
-    CommandFailure::if_any(FailureKind::Refused, problems)?;
+    refuse_if_any(problems)?;
     Ok(warnings)
 }
 
@@ -198,11 +195,15 @@ fn check_loss_of_only_copy(
     if accepted.contains(service) {
         return Ok(problem.with_help(format!("it starts empty, as you have accepted; {restore}")));
     }
-    let names = BTreeSet::from_iter(accepted.iter().map(String::as_str).chain([service]));
+    let names: BTreeSet<&str> = accepted
+        .iter()
+        .map(String::as_str)
+        .chain([service])
+        .collect();
     Err(problem.with_help(format!(
         "if its disk can be saved, bring it back. Otherwise run the same command with \
          `--accept-loss {}`: {service} starts empty, and {restore}",
-        Vec::from_iter(names).join(",")
+        names.into_iter().collect::<Vec<_>>().join(",")
     )))
 }
 
@@ -231,7 +232,10 @@ async fn check_sole_copies(
     let hosts = hosts.join(" and ");
     let acceptance = |names: &[String]| {
         let names: BTreeSet<&str> = accepted.iter().chain(names).map(String::as_str).collect();
-        format!("`--accept-loss {}`", Vec::from_iter(names).join(","))
+        format!(
+            "`--accept-loss {}`",
+            names.into_iter().collect::<Vec<_>>().join(",")
+        )
     };
     let whole_service = [service.to_owned()];
 
@@ -262,7 +266,8 @@ async fn check_sole_copies(
         let help = format!("that part is lost, as you have accepted; {restore}");
         return Ok(Some(problem.with_help(help)));
     }
-    // The service's name stands for all, so that the option can be typed as it is shown.
+    // Suggest the service's name, which accepts every loss, if the list of names could not be typed
+    // as it is shown.
     let is_word = |name: &String| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let can_list = names.len() <= MAX_NAMED && names.iter().all(is_word);
     Err(problem.with_help(format!(
@@ -272,7 +277,8 @@ async fn check_sole_copies(
     )))
 }
 
-/// An instance has the name of its new host already, but the user knows the dead one.
+/// Returns the host to name in messages. An instance's ID already has the replacement host, but the
+/// lost data were on the dead host.
 fn find_former_host<'a>(planner: &'a RequestPlanner<'_>, id: &'a InstanceId) -> &'a HostName {
     let mut replaced = planner.observed.cluster.replaced.iter();
     let predecessor = replaced.find(|(_, replacement)| replacement.by == id.host);
@@ -320,6 +326,6 @@ fn acceptance_help(lost: &PartitionsByTopic, accepted: &BTreeSet<String>) -> Str
     format!(
         "if its disk can be saved, bring it back. Otherwise run the same command with \
          `--accept-loss {}`: these partitions start empty, and all others keep their messages",
-        Vec::from_iter(topics).join(",")
+        topics.into_iter().collect::<Vec<_>>().join(",")
     )
 }

@@ -4,21 +4,17 @@
 use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, JobName, ServiceName};
-use sdtd_plan::PlanOptions;
-use sdtd_plan::hosts::sudoers::SudoUsers;
-use sdtd_plan::input::plan_options::SecurityAction;
-use sdtd_plan::input::roll_options::RollOptions;
-use sdtd_plan::operations::start_stop::InstanceSelection;
-use sdtd_plan_model::job_model::JobAction;
+use sdtd_plan::{InstanceSelection, PlanOptions, RollOptions, SecurityAction, SudoUsers};
+use sdtd_plan_model::JobAction;
 
-pub use sdtd_plan::operations::destroy::DataRemoval;
+pub use sdtd_plan::DataRemoval;
 
 /// What a command asks for, and how members may be restarted for it.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
-    /// What to do.
+    /// The change that the command requests.
     pub action: RequestedAction,
-    /// How members are restarted, such as how many at once.
+    /// How members are restarted, such as how many in parallel.
     pub roll_options: RollOptions,
     /// Whether data with a single replica may be unavailable during restarts.
     pub accepts_outage: bool,
@@ -31,8 +27,8 @@ pub struct Request {
 pub enum RequestedAction {
     /// Change the cluster to what the inventory says.
     Deploy(DeployOptions),
-    /// The same after the inventory's member counts were changed: data move to new members and away
-    /// from leaving ones.
+    /// Deploy after the inventory's member counts were changed: data move to new members and away
+    /// from leaving members.
     Scale(DataMoveOptions),
     /// Distribute the data evenly among the members.
     Rebalance(DataMoveOptions),
@@ -40,7 +36,7 @@ pub enum RequestedAction {
     CancelMoves,
     /// Restore the instances of a host that has lost its data, such as one with a new disk.
     RestoreHost {
-        /// The host.
+        /// The host to restore.
         host: HostName,
         /// The limit for data moves, in bytes per second and member.
         throttle: Option<u64>,
@@ -78,9 +74,9 @@ pub enum RequestedAction {
     ChangeJob {
         /// The service that runs the job.
         engine: ServiceName,
-        /// The job.
+        /// The job's name.
         job: JobName,
-        /// The change.
+        /// What to do with the job.
         action: JobAction,
     },
 }

@@ -1,18 +1,18 @@
 //! Compares what a running cluster stores itself with the inventory: topics, settings and feature
 //! levels.
 
-use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_plan::records::unlisted_topics::{recorded_topic_keys, recorded_topics};
+use sdtd_plan::{recorded_topic_keys, recorded_topics};
 use sdtd_plan_model::ResourceChange;
 
 use super::feature_raise::find_feature_raises;
 use super::planner::RequestPlanner;
+use crate::error::RunError;
 
-/// Returns the changes that make these match the inventory. For a service that does not run, only
-/// new topics are planned.
+/// Returns the changes that make topics, settings and feature levels match the inventory. For a
+/// service that does not run, only new topics are planned.
 pub(super) async fn compare_resources(
     planner: &RequestPlanner<'_>,
-) -> Result<Vec<ResourceChange>, CommandFailure> {
+) -> Result<Vec<ResourceChange>, RunError> {
     let mut changes = Vec::new();
     let prober = planner.create_prober();
     for (service, wanted) in &planner.observed.cluster.services {
@@ -28,7 +28,7 @@ pub(super) async fn compare_resources(
             .view
             .instances_of_service(service)
             .any(|m| planner.is_running(m));
-        let to_refusal = |problem| CommandFailure::new(FailureKind::Refused, problem);
+        let to_refusal = RunError::refused;
 
         let settings = async {
             if !is_running {

@@ -2,18 +2,16 @@
 //! logins with the inventory.
 
 use sdtd_inventory::SecuritySwitch;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::Problem;
 use sdtd_model::security::{SecurityPhase, SecurityRecord};
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::check::{CheckVerdict, problems_with_verdict};
-use sdtd_plan::input::plan_options::SecurityAction;
-use sdtd_plan::transitions::security_steps::{
-    final_security_state, recorded_security, security_change_refusal,
+use sdtd_plan::{
+    CheckVerdict, SecurityAction, final_security_state, problems_with_verdict, recorded_security,
+    security_change_refusal,
 };
-use sdtd_plan_model::service_change::MonitorAccess;
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{MonitorAccess, ResourceChange, ServiceChange};
 
+use crate::error::RunError;
 use crate::observe::security::{
     check_certificates, compare_logins, unlisted_login_note, user_service,
 };
@@ -30,7 +28,7 @@ pub(crate) fn prepare_security(
     session: &mut Session,
     observed: &mut Observed,
     action: SecurityAction,
-) -> Result<SecurityAction, CommandFailure> {
+) -> Result<SecurityAction, RunError> {
     let certificates = check_certificates(session, observed);
     let mut refusals = problems_with_verdict(&certificates, CheckVerdict::Fail);
     let recorded = recorded_security(&observed.cluster, &observed.facts)
@@ -44,7 +42,7 @@ pub(crate) fn prepare_security(
         }
         chosen => refusals.extend(chosen.err()),
     }
-    Err(CommandFailure::of_problems(FailureKind::Refused, refusals))
+    Err(RunError::Refused(refusals))
 }
 
 /// Returns the action if the records and keys allow it. A new authority becomes a reset if the
@@ -62,11 +60,12 @@ fn choose_security_action(
         ));
     }
     if action == SecurityAction::FinalizePhase {
-        check_programs_could_move(recorded, observed.cluster.security.switch)?;
+        ensure_clients_can_switch(recorded, observed.cluster.security.switch)?;
     }
 
     let mut authorities = recorded.state.authorities.iter();
-    let keys = authorities.try_for_each(|one| session.secrets.require_authority(&one.id));
+    let keys =
+        authorities.try_for_each(|authority| session.secrets.require_authority(&authority.id));
     let mut units = observed.facts.values().flat_map(|host| host.units.values());
     let is_stopped = units.all(|unit| !unit.active);
     match (action, keys) {
@@ -98,7 +97,7 @@ fn generate_secrets(
         return Ok(());
     }
 
-    // Both stay the same for all plans of a run.
+    // The time and the new authority stay the same for all plans of a run.
     if security.now == 0 {
         security.now = unix_time_seconds();
     }
@@ -122,7 +121,7 @@ fn generate_secrets(
         .new_authority
         .clone_from(&security.new_authority);
 
-    // A new cluster starts closed.
+    // A new cluster starts in the phase `closed`, so it must trust its authority from the start.
     if security.state.phase.accepts_tls() && security.state.authorities.is_empty() {
         security
             .state
@@ -143,7 +142,7 @@ fn generate_secrets(
 
 /// Returns the changes that logins and monitors need, and a note on unlisted logins.
 ///
-/// If the service can't be asked yet, each login is compared when its change is applied.
+/// If the service can't be queried yet, each login is compared when its change is applied.
 pub(super) async fn plan_logins(
     planner: &RequestPlanner<'_>,
 ) -> (Vec<ResourceChange>, Option<Problem>) {
@@ -193,7 +192,7 @@ pub(super) async fn plan_logins(
 
 /// Refuses to finalize turning TLS on or off until all instances are in the phase in which clients
 /// can switch over.
-fn check_programs_could_move(
+fn ensure_clients_can_switch(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,
 ) -> Result<(), Problem> {

@@ -74,7 +74,8 @@ pub(super) async fn is_own_client(listener_port: u16, client_port: u16) -> bool 
     has_same_owner(&tables, listener_port, client_port)
 }
 
-/// `tables` has the lines of proc_net(5): slot, local address, remote address, state, …, UID, timeout, inode.
+/// `tables` has the lines of proc_net(5): slot, local address, remote address, state, …, UID,
+/// timeout, inode.
 fn has_same_owner(tables: &str, listener_port: u16, client_port: u16) -> bool {
     let (listener, client) = (
         format!(":{listener_port:04X}"),

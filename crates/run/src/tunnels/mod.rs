@@ -4,7 +4,7 @@
 //!    A connection waits while no instance qualifies.
 //! 2. With a proxy, each member that the service advertises gets a local port of its own.
 //! 3. Lost SSH connections are opened again in the background, also to hosts that were off at first.
-//! 4. A port that lends sdtd's own certificate accepts only the operator's processes.
+//! 4. A port that authenticates with sdtd's own certificate accepts only the operator's processes.
 
 mod loopback;
 
@@ -23,7 +23,7 @@ use tracing::debug;
 use sdtd_driver::LocalAddresses;
 use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::view::tunnels::Tunnel;
+use sdtd_plan::Tunnel;
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_security::TunnelIdentity;
 
@@ -33,7 +33,7 @@ use loopback::{LoopbackListener, is_own_client};
 
 /// How long a client waits for an instance. An election of a new primary takes about half of it.
 const MAX_FAILOVER_WAIT: Duration = Duration::from_secs(60);
-/// How long the last chosen instance may take before the others are asked too.
+/// How long the last chosen instance may take before the others are dialed too.
 const HEAD_START: Duration = Duration::from_secs(1);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,9 +47,9 @@ pub struct OpenTunnels {
     shared: Arc<Shared>,
 }
 
-/// What the connections of all tunnels use.
+/// The state that the connections of all tunnels share.
 struct Shared {
-    /// It is replaced when a host returns.
+    /// The prober is replaced when an absent host becomes reachable.
     prober: Mutex<Prober>,
     /// `None` once the tunnels are closed.
     tasks: Mutex<Option<JoinSet<()>>>,
@@ -72,7 +72,7 @@ impl OpenTunnels {
             tasks: Mutex::new(Some(JoinSet::new())),
         });
 
-        // Preferred ports first, so that a substitute does not take that of a later tunnel.
+        // Bind all preferred ports first, so that no fallback takes a later tunnel's port.
         let preferred: Vec<_> = tunnels
             .iter()
             .map(|tunnel| LoopbackListener::bind(tunnel.local_port))
@@ -134,7 +134,7 @@ async fn restore_connections(mut session: Session, shared: Arc<Shared>) {
     loop {
         sleep(RECONNECT_INTERVAL).await;
         let hosts = session.fleet.hosts();
-        // A refused login is not tried again: hosts may ban an address for that.
+        // Failed authentication is not retried: hosts may ban an address for repeated failures.
         let missing = session.fleet.missing().iter();
         let absent = missing
             .filter(|(_, error)| error.is_out_of_reach())
@@ -163,13 +163,13 @@ struct TunnelServer {
     tunnel: Tunnel,
     shared: Arc<Shared>,
     identity: Option<TunnelIdentity>,
-    /// Pages keep their sessions as long as their instance stays the same.
+    /// The instance to prefer, since web UIs keep their sessions only on the same instance.
     last_chosen: Mutex<Option<InstanceId>>,
     member_ports: Mutex<BTreeMap<Advertised, u16>>,
 }
 
 impl TunnelServer {
-    /// Leads the clients of a listener to `member`, or else to any instance that qualifies.
+    /// Forwards the clients of a listener to `member`, or else to any instance that qualifies.
     async fn accept_clients(
         self: Arc<Self>,
         listener: LoopbackListener,
@@ -288,7 +288,7 @@ impl LocalAddresses for TunnelServer {
             return Ok((Ipv4Addr::LOCALHOST, *known).into());
         }
 
-        // The same port in each run, so that clients go on after `connect` was started again.
+        // The same port in each run, so that clients reconnect after `connect` was started again.
         let preferred = u64::from(self.tunnel.local_port) + 20_000 + 10 * u64::from(number);
         let listener = LoopbackListener::bind(u16::try_from(preferred).unwrap_or(0))
             .or_else(|_| LoopbackListener::bind(0))?;

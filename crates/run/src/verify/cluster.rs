@@ -17,17 +17,17 @@ use super::probe::Prober;
 
 /// How long a check is retried before it fails: a leader may just be moving.
 const RETRY_TIME: Duration = Duration::from_secs(30);
-/// The same if a host is unreachable, since some checks are then certain to fail.
+/// The retry time if a host is unreachable, since some checks are then certain to fail.
 const RETRY_TIME_WITH_ABSENT_HOST: Duration = Duration::from_secs(3);
-/// How many checks are under way at the same time.
-const AT_ONCE: usize = 64;
+/// How many checks run concurrently.
+const MAX_CONCURRENT_CHECKS: usize = 64;
 /// The pause between two attempts of a check.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Checks all instances, quorums and services at once, reports each result, and returns whether all
-/// passed.
+/// Checks all instances, quorums and services concurrently, reports each result, and returns
+/// whether all passed.
 ///
-/// Checks that do not pass yet are repeated for up to 30 seconds, multiplied by `--patience`.
+/// Checks that do not pass yet are retried for up to 30 seconds, multiplied by `--patience`.
 pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
     let within = if prober.view.absent.is_empty() {
         RETRY_TIME * prober.patience
@@ -41,7 +41,7 @@ pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
             let answer = retry_while_not_yet(within, || run_check(prober, &check)).await;
             (check, answer)
         });
-    let mut answers = stream::iter(asked).buffered(AT_ONCE);
+    let mut answers = stream::iter(asked).buffered(MAX_CONCURRENT_CHECKS);
     let mut all_passed = true;
     while let Some((check, answer)) = answers.next().await {
         all_passed &= report_check(events, &check, answer);
@@ -133,7 +133,7 @@ where
         if !matches!(answer, ProbeAnswer::NotYet(_)) || Instant::now() >= until {
             return answer;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -166,7 +166,7 @@ mod tests {
     use sdtd_security::ClusterSecrets;
 
     #[tokio::test(start_paused = true)]
-    async fn patience_multiplies_the_time_for_which_a_check_is_repeated() {
+    async fn patience_multiplies_the_retry_time() {
         let member = json!({ "id": "log.broker@a", "address": "", "local_address": "", "ports": {},
             "version": "", "unit": "", "log": "", "hooks": "", "env": {} });
         let role = json!({ "role": { "service": "log", "role": "broker" }, "status": {},

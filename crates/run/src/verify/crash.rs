@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::HostStatePaths;
 use sdtd_plan_model::{ClusterView, InstanceView};
 
 use crate::exec::log_excerpt::{compile_patterns, is_error_line, select_log_lines};
@@ -10,7 +10,7 @@ use crate::exec::log_excerpt::{compile_patterns, is_error_line, select_log_lines
 use super::probe::Prober;
 
 /// How many lines of a log are searched for its errors.
-const READ_LINES: usize = 2000;
+const MAX_SEARCHED_LINES: usize = 2000;
 
 /// What the JVM and Python log if a file of an installed package is damaged.
 const DAMAGED_PACKAGE_SIGNS: [&str; 7] = [
@@ -25,7 +25,7 @@ const DAMAGED_PACKAGE_SIGNS: [&str; 7] = [
 
 impl Prober {
     /// Returns up to `max_lines` of an instance's log that explain a failure best; none if its host
-    /// does not answer. Lines older than `since` are left out.
+    /// does not respond. Lines older than `since` are left out.
     pub async fn read_log_excerpt(
         &self,
         state_paths: &HostStatePaths,
@@ -37,7 +37,7 @@ impl Prober {
             return Vec::new();
         };
         let log = remote
-            .read_log_tail(state_paths, member, READ_LINES, since)
+            .read_log_tail(state_paths, member, MAX_SEARCHED_LINES, since)
             .await;
         let role = self.view.role_view(&member.id);
         let hidden_lines = role.map(|role| role.hidden_log_lines.as_slice());
@@ -58,7 +58,7 @@ pub fn repair_advice(view: &ClusterView, member: &InstanceView, log: &[String]) 
     }
 
     let role = view.role_view(&member.id)?;
-    // Without an error in its log, the service has not come as far as to read its data.
+    // Without an error in its log, the service has failed before it read its data.
     let has_error = log.iter().any(|line| is_error_line(line));
     (has_error && role.can_be_rebuilt && view.peers(member).count() > 1).then(|| {
         format!(

@@ -1,7 +1,7 @@
 //! One HTTP request over a stream that is open already, such as a tunnel through SSH.
 //!
-//! Requests are HTTP/1.0, and each has a connection of its own. There is no time limit here: the
-//! caller has one.
+//! Requests are HTTP/1.0, and each has a connection of its own. The caller is responsible for
+//! the timeout.
 
 use std::error::Error as _;
 use std::io;
@@ -21,7 +21,7 @@ use sdtd_model::dialer::BoxedStream;
 /// A request without a body.
 #[derive(Clone, Copy)]
 pub struct HttpRequest<'a> {
-    /// What is asked for.
+    /// The HTTP method.
     pub method: HttpMethod,
     /// The value of the `Host` header.
     pub host: &'a str,
@@ -29,7 +29,7 @@ pub struct HttpRequest<'a> {
     pub path: &'a str,
     /// The secret for an `Authorization: Bearer` header.
     pub bearer_token: Option<&'a str>,
-    /// The number of bytes after which the body of the response is cut off.
+    /// The number of bytes after which the body of the response is truncated.
     pub body_limit: usize,
 }
 
@@ -38,9 +38,9 @@ pub struct HttpRequest<'a> {
 pub struct HttpResponse {
     /// The status code, such as 200.
     pub status: u16,
-    /// The first line, in the server's own words: `HTTP/1.1 503 Down`.
+    /// The status line, with the server's own reason phrase: `HTTP/1.1 503 Down`.
     pub status_line: String,
-    /// Whether its content type is `text/plain`.
+    /// Whether the content type is `text/plain`.
     pub is_plain_text: bool,
     /// The body. Bytes that are not UTF-8 are replaced.
     pub body: String,
@@ -51,8 +51,8 @@ impl HttpRequest<'_> {
     ///
     /// # Errors
     /// `InvalidInput` if the path or a header has characters that HTTP forbids,
-    /// `ConnectionAborted` if the server closes the connection instead of answering, and any
-    /// other kind if the stream fails or the answer is not HTTP.
+    /// `ConnectionAborted` if the server closes the connection without a response, and any
+    /// other kind if the stream fails or the response is not HTTP.
     pub async fn send(self, stream: BoxedStream) -> io::Result<HttpResponse> {
         let response = self.exchange(stream).await;
 
@@ -171,26 +171,26 @@ mod tests {
         body_limit: 8,
     };
 
-    /// Reads the request, and writes an answer. Returns the stream, which is still open.
-    async fn serve(mut stream: DuplexStream, answer: &str) -> DuplexStream {
+    /// Reads the request, and writes a response. Returns the stream, which is still open.
+    async fn serve(mut stream: DuplexStream, raw_response: &str) -> DuplexStream {
         let expected =
             "GET /jmx?qry=db:name=Node* HTTP/1.0\r\nHost: pi1\r\nConnection: close\r\n\r\n";
         let mut request = vec![0; 1024];
         let length = stream.read(&mut request).await.unwrap();
         assert_eq!(String::from_utf8_lossy(&request[..length]), expected);
 
-        stream.write_all(answer.as_bytes()).await.unwrap();
+        stream.write_all(raw_response.as_bytes()).await.unwrap();
         stream
     }
 
-    async fn ask_server_that_closes(answer: &str) -> io::Result<HttpResponse> {
+    async fn ask_server_that_closes(raw_response: &str) -> io::Result<HttpResponse> {
         let (near, far) = tokio::io::duplex(1024);
-        let server = async { drop(serve(far, answer).await) };
+        let server = async { drop(serve(far, raw_response).await) };
         tokio::join!(REQUEST.send(Box::pin(near)), server).0
     }
 
     #[tokio::test]
-    async fn a_response_is_complete_with_the_length_that_it_announces() {
+    async fn response_ends_at_its_content_length() {
         let (near, far) = tokio::io::duplex(1024);
         let server = serve(far, "HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok");
         let (response, _still_open) = tokio::join!(REQUEST.send(Box::pin(near)), server);
@@ -198,16 +198,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_response_keeps_its_own_reason_and_is_cut_at_the_limit() {
-        let answer = "HTTP/1.1 503 Down\r\nContent-Type: Text/Plain\r\n\r\n0123456789";
-        let response = ask_server_that_closes(answer).await.unwrap();
+    async fn reason_phrase_is_kept_and_body_is_truncated() {
+        let raw_response = "HTTP/1.1 503 Down\r\nContent-Type: Text/Plain\r\n\r\n0123456789";
+        let response = ask_server_that_closes(raw_response).await.unwrap();
         assert_eq!(response.status_line, "HTTP/1.1 503 Down");
         assert!(response.is_plain_text);
         assert_eq!(response.body, "01234567");
     }
 
     #[tokio::test]
-    async fn no_answer_is_told_from_one_that_is_not_http() {
+    async fn missing_response_is_distinguished_from_non_http_response() {
         let silence = ask_server_that_closes("").await.unwrap_err();
         assert_eq!(silence.kind(), io::ErrorKind::ConnectionAborted);
         let other = ask_server_that_closes("SSH-2.0\r\n").await.unwrap_err();

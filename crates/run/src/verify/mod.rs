@@ -1,7 +1,7 @@
 //! Checks running instances and services: by probes, quorums and drivers.
 //!
-//! A [`Prober`] asks once, and answers yes, not yet or broken. Waiting and repeating are up to its
-//! caller. "Broken" means that waiting will not help, so a host or port that does not answer is
+//! A [`Prober`] runs a probe once, and returns yes, not yet or broken. Waiting and retrying are up
+//! to its caller. "Broken" means that waiting will not help, so an unresponsive host or port is
 //! only "not yet".
 
 mod cluster;

@@ -20,16 +20,16 @@ use sdtd_security::{ClusterSecrets, Credentials};
 
 use super::http::{HttpRequest, HttpResponse};
 
-/// How long one connection or answer may take.
-const WITHIN: Duration = Duration::from_secs(5);
+/// The timeout for connecting, and again for the response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long one host may try to connect to another that sdtd can't reach, and that is probably off.
-const WITHIN_IF_OFF: Duration = Duration::from_millis(700);
-/// The most bytes of an answer that are read.
-const ANSWER_LIMIT: usize = 1 << 20;
-/// The most bytes of an HTTP body that are shown as the reason of a failed probe.
-const LONGEST_REASON: usize = 500;
+const ABSENT_HOST_DIAL_TIMEOUT: Duration = Duration::from_millis(700);
+/// The maximum number of bytes that are read from a response.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+/// The maximum size of an HTTP body that is shown as the reason of a failed probe.
+const MAX_REASON_BYTES: usize = 500;
 /// The exit code of a shell that does not find a command.
-const NOT_FOUND: i32 = 127;
+const COMMAND_NOT_FOUND: i32 = 127;
 
 /// Checks instances and services with probes, through the connected hosts.
 #[derive(Clone)]
@@ -43,9 +43,9 @@ pub struct Prober {
     /// The secrets, and sdtd's certificate for the view's security state.
     pub credentials: Arc<Credentials>,
     dialer: Arc<dyn Dialer>,
-    /// Answers of services that several probes share.
+    /// A cache of services' responses, which several probes share.
     shared: Option<Arc<AnswerCache>>,
-    /// The factor by which the time limits of hooks and answers are multiplied.
+    /// The factor by which the timeouts of hooks and requests are multiplied.
     pub patience: u32,
 }
 
@@ -88,7 +88,7 @@ impl Prober {
         }
     }
 
-    /// Multiplies the time limits for hooks and network answers by `patience`.
+    /// Multiplies the timeouts of hooks and network requests by `patience`.
     #[must_use]
     pub fn with_patience(self, patience: u32) -> Self {
         let dialer = Arc::new(ClusterDialer {
@@ -116,10 +116,10 @@ impl Prober {
         .with_patience(self.patience)
     }
 
-    /// Returns a prober that asks a service each question once, and shares the answer among its
-    /// probes.
+    /// Returns a prober that sends each request to a service once, and shares the response among
+    /// its probes.
     ///
-    /// It is for one look at the cluster, and not for gates, which need new answers.
+    /// Use it for a single snapshot of the cluster, and not for gates, which need fresh responses.
     #[must_use]
     pub fn with_shared_answers(&self) -> Self {
         Self {
@@ -167,9 +167,11 @@ impl Prober {
                     Err(why) => return ProbeAnswer::NotYet(why),
                 };
                 match_pattern(&text, pattern).unwrap_or_else(|| {
-                    let said = text.lines().next().unwrap_or("nothing");
+                    let first_line = text.lines().next().unwrap_or("nothing");
                     let meaning = otherwise.clone();
-                    ProbeAnswer::NotYet(meaning.unwrap_or(format!("`{probe}` answers `{said}`")))
+                    ProbeAnswer::NotYet(
+                        meaning.unwrap_or(format!("`{probe}` answers `{first_line}`")),
+                    )
                 })
             }
             Probe::Exec { hook, within } => self.probe_hook(member, hook, *within).await,
@@ -186,7 +188,7 @@ impl Prober {
         }
     }
 
-    /// If none answers yes, the first one's answer counts.
+    /// If no probe passes, returns the result of the first probe.
     async fn probe_any_of(&self, probes: &[Probe], member: &InstanceView) -> ProbeAnswer {
         let mut first = None;
         for probe in probes {
@@ -338,7 +340,7 @@ impl Prober {
             .ok_or("its host is not connected")?;
 
         let dialled = tokio::time::timeout(
-            WITHIN * self.patience,
+            PROBE_TIMEOUT * self.patience,
             remote.dial(&member.local_address, number),
         )
         .await;
@@ -359,7 +361,7 @@ impl Prober {
         }
     }
 
-    /// Returns up to 1 MiB of the answer, as text. An empty answer is an error.
+    /// Returns up to 1 MiB of the response, as text. An empty response is an error.
     async fn send_and_read(
         &self,
         member: &InstanceView,
@@ -371,7 +373,7 @@ impl Prober {
             stream.flush().await?;
 
             let mut bytes = Vec::new();
-            let mut stream = stream.take(ANSWER_LIMIT as u64);
+            let mut stream = stream.take(MAX_RESPONSE_BYTES as u64);
             stream.read_to_end(&mut bytes).await?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
             Ok((!text.is_empty()).then_some(text))
@@ -391,7 +393,7 @@ impl Prober {
             host: &member.address,
             path,
             bearer_token: None,
-            body_limit: ANSWER_LIMIT,
+            body_limit: MAX_RESPONSE_BYTES,
         };
         self.talk_to_port(member, port, |stream| async move {
             match request.send(stream).await {
@@ -403,7 +405,7 @@ impl Prober {
     }
 
     /// Connects to an instance's port, with TLS if it has that, and gives `talk` a limited time.
-    /// `talk` returns `None` if the instance closes the connection without an answer.
+    /// `talk` returns `None` if the instance closes the connection without a response.
     async fn talk_to_port<T, F: Future<Output = io::Result<Option<T>>>>(
         &self,
         member: &InstanceView,
@@ -417,18 +419,18 @@ impl Prober {
             }
             talk(stream).await
         };
-        match tokio::time::timeout(WITHIN * self.patience, work).await {
+        match tokio::time::timeout(PROBE_TIMEOUT * self.patience, work).await {
             Ok(Ok(None)) => Err(format!("port `{port}` sends an empty answer")),
             Ok(Ok(Some(answer))) => Ok(answer),
             Ok(Err(error)) => Err(format!("port `{port}`: {error}")),
             Err(_) => Err(format!(
                 "port `{port}` does not answer within {} s",
-                (WITHIN * self.patience).as_secs()
+                (PROBE_TIMEOUT * self.patience).as_secs()
             )),
         }
     }
 
-    fn hook_time_limit(&self, seconds: u64) -> Duration {
+    fn hook_timeout(&self, seconds: u64) -> Duration {
         Duration::from_secs(seconds) * self.patience
     }
 
@@ -439,7 +441,7 @@ impl Prober {
             return ProbeAnswer::NotYet("its host is not connected".to_owned());
         };
 
-        let within = self.hook_time_limit(within);
+        let within = self.hook_timeout(within);
         let answer = match remote.run_hook(member, hook, within).await {
             Ok(answer) => answer,
             Err(error @ HostError::TimedOut(_)) => {
@@ -455,7 +457,7 @@ impl Prober {
                 last.unwrap_or_else(|| format!("{hook} reports that it is not ready yet")),
             ),
             // An earlier sdtd has deployed the instance.
-            Some(NOT_FOUND) if last.as_ref().is_some_and(|line| line.contains(hook)) => {
+            Some(COMMAND_NOT_FOUND) if last.as_ref().is_some_and(|line| line.contains(hook)) => {
                 ProbeAnswer::Broken(format!("its host lacks {hook}: `sdtd deploy` sends it"))
             }
             code => {
@@ -467,7 +469,7 @@ impl Prober {
     }
 }
 
-/// Yes has the first group as its value, or else the whole match. `None` if nothing matches.
+/// Returns `Yes` with the first capture group, or else the whole match; `None` without a match.
 pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
     let pattern = match Regex::new(pattern) {
         Ok(pattern) => pattern,
@@ -499,7 +501,7 @@ fn check_http_response(
     if response.status != status {
         // One line of plain text is the service's own reason, which says more than the status.
         let is_reason =
-            response.is_plain_text && body.lines().count() == 1 && body.len() <= LONGEST_REASON;
+            response.is_plain_text && body.lines().count() == 1 && body.len() <= MAX_REASON_BYTES;
         let answer = if is_reason { body.trim() } else { status_line };
         return ProbeAnswer::NotYet(format!("it answers `{answer}`"));
     }
@@ -542,7 +544,7 @@ impl Dialer for ClusterDialer {
             None => self.dial_from_any(host, port).await,
         }?;
 
-        // An address of no member may be an earlier one of any.
+        // An address that no member has may be the former address of any member.
         let mut candidates = self
             .view
             .members
@@ -570,10 +572,10 @@ impl ClusterDialer {
         members.find(|member| member.address == address && !self.view.is_host_reachable(member))
     }
 
-    /// The others may still reach a host that sdtd does not, so they try, but only briefly.
+    /// Other hosts may still reach a host that sdtd can't, so dial through them, but only briefly.
     async fn dial_absent_host(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let attempt = self.dial_from_any(address, port);
-        match tokio::time::timeout(WITHIN_IF_OFF * self.patience, attempt).await {
+        match tokio::time::timeout(ABSENT_HOST_DIAL_TIMEOUT * self.patience, attempt).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => debug!(address, port, %error, "could not connect to an absent host"),
             Err(_) => debug!(
@@ -594,7 +596,8 @@ impl ClusterDialer {
         let mut first = None;
         for (host, remote) in self.connected_hosts.iter() {
             let dialled =
-                tokio::time::timeout(WITHIN * self.patience, remote.dial(address, port)).await;
+                tokio::time::timeout(PROBE_TIMEOUT * self.patience, remote.dial(address, port))
+                    .await;
             let error = match dialled {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -620,11 +623,10 @@ mod tests {
 
     use std::collections::BTreeMap;
 
-    use sdtd_host::RemoteHost;
+    use sdtd_host::{HookResult, RemoteHost};
     use sdtd_model::id::HostName;
 
     use super::*;
-    use sdtd_host::HookResult;
     use sdtd_testkit::fake_host::{FakeCluster, FakeHost};
 
     /// Returns two connected fake hosts, `a` and `b`.
@@ -661,7 +663,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_plain_text_is_the_reason_of_a_wrong_status() {
+    fn one_line_plain_text_body_explains_a_wrong_status() {
         for (kind, body, shown) in [
             ("plain", "no server\n", "no server"),
             ("plain", "a\nb\n", "HTTP/1.1 503 Down"),
@@ -679,7 +681,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patient_user_gives_hooks_more_time_in_every_view() {
+    fn patience_multiplies_hook_timeouts_in_derived_probers() {
         let (hosts, drivers) = (ConnectedHosts::default(), DriverRegistry::default());
         let prober = Prober::new(
             Arc::new(cluster_view(Vec::new())),
@@ -689,7 +691,7 @@ mod tests {
         )
         .with_patience(4);
         for prober in [prober.with_view(cluster_view(Vec::new())), prober] {
-            assert_eq!(prober.hook_time_limit(30), Duration::from_secs(120));
+            assert_eq!(prober.hook_timeout(30), Duration::from_secs(120));
         }
     }
 
@@ -741,7 +743,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_of_no_member_is_dialled_from_a_host_that_can() {
+    async fn unknown_address_is_dialed_through_any_reachable_host() {
         let world = Arc::new(Mutex::new(FakeCluster::default()));
         let (view, connected_hosts) = (Arc::new(cluster_view(Vec::new())), connected_hosts(&world));
         world.lock().unwrap().responder = Some(Arc::new(

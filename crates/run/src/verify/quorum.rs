@@ -16,7 +16,7 @@ impl Prober {
             .and_then(|role| role.quorum.as_ref())
     }
 
-    /// Checks that most members are reachable, and that these have one leader and are in sync.
+    /// Checks that a majority is reachable, and that its members have one leader and are in sync.
     pub(super) async fn probe_quorum_healthy(&self, member: &InstanceView) -> ProbeAnswer {
         let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));
@@ -44,8 +44,8 @@ impl Prober {
             return ProbeAnswer::Broken("the other members are no majority".to_owned());
         }
 
-        // The leader also counts this member while it follows. If it does not answer, it may follow
-        // or not.
+        // The leader also counts this member while it follows. If the member does not respond,
+        // either count is accepted.
         let mode = Box::pin(self.probe_instance(&quorum.probe, member)).await;
         let extra_followers: &[usize] = match mode.value() {
             Some(mode) if mode == quorum.follower => &[1],
@@ -66,26 +66,26 @@ impl Prober {
     ) -> ProbeAnswer {
         let modes = members
             .iter()
-            .map(|one| Box::pin(self.probe_instance(&quorum.probe, one)));
+            .map(|member| Box::pin(self.probe_instance(&quorum.probe, member)));
 
         let mut leader = None;
-        for (one, answer) in members.iter().zip(join_all(modes).await) {
+        for (member, answer) in members.iter().zip(join_all(modes).await) {
             let mode = answer.value().unwrap_or_default();
             if members.len() == 1 && quorum.alone.as_deref() == Some(mode) {
                 return ProbeAnswer::Yes(Some("one member".to_owned()));
             }
             if mode == quorum.leader {
-                if let Some(other) = leader.replace(*one) {
+                if let Some(other) = leader.replace(*member) {
                     return ProbeAnswer::NotYet(format!(
                         "{} and {} are both leaders",
-                        other.id, one.id
+                        other.id, member.id
                     ));
                 }
             } else if mode != quorum.follower {
                 let why = answer
                     .reason()
                     .map_or_else(|| format!("is `{mode}`"), str::to_owned);
-                return ProbeAnswer::NotYet(format!("{}: {why}", one.id));
+                return ProbeAnswer::NotYet(format!("{}: {why}", member.id));
             }
         }
 

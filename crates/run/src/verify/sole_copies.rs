@@ -15,10 +15,10 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
 impl Prober {
     /// Returns the names of the data of which only the `lost` members have a copy. Without lost
     /// members, returns all data with a single copy. The hook runs on the first of `members` that
-    /// answers; the `lost` ones are skipped.
+    /// responds; the `lost` ones are skipped.
     ///
     /// # Errors
-    /// When no member answers. The problem's log has the reason of each.
+    /// When no member responds. The problem's log has each member's error.
     pub async fn find_sole_copies(
         &self,
         hook: &str,

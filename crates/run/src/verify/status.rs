@@ -12,33 +12,31 @@ use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::StatusProbes;
 use sdtd_driver::ProbeAnswer;
 use sdtd_model::text_for_people::count_noun;
-use sdtd_plan_model::InstanceView;
-use sdtd_plan_model::connector_model::ConnectorReport;
-use sdtd_plan_model::job_model::JobReport;
+use sdtd_plan_model::{ConnectorReport, InstanceView, JobReport};
 
 use super::probe::Prober;
 
-/// The longest that all questions to one instance may take, before `--patience` multiplies it.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// The timeout for all status probes of one instance, before `--patience` multiplies it.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Role, version and health of an instance, as its probes report them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct InstanceStatus {
-    /// Its role in the service, such as `leader`; empty if it has none, and `-` if it does not say.
+    /// The instance's role, such as `leader`; empty without a role probe, and `-` if that fails.
     pub role: String,
-    /// The version that it reports.
+    /// The version that the instance reports.
     pub version: Option<String>,
-    /// Whether all its `health` and `data` probes hold.
+    /// Whether all `health` and `data` probes pass.
     pub is_healthy: bool,
-    /// Whether its `health` probes hold: it answers requests, though some data may be lost.
+    /// Whether the `health` probes pass: the instance serves requests, though data may be lost.
     #[serde(default)]
     pub is_serving: bool,
-    /// A few words on its health, or why it is not healthy.
+    /// A short description of the instance's health, or why it is unhealthy.
     pub health: String,
-    /// The connectors of its service with its own tasks; `None` if it reports none.
+    /// The service's connectors with this instance's tasks; `None` if it reports none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectors: Option<Vec<ConnectorReport>>,
-    /// The jobs of its service; `None` if it reports none.
+    /// The service's jobs; `None` if the instance reports none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Vec<JobReport>>,
 }
@@ -62,7 +60,7 @@ impl Prober {
             return InstanceStatus::unavailable("unknown role");
         };
 
-        let deadline = DEADLINE * self.patience;
+        let deadline = STATUS_TIMEOUT * self.patience;
         let probes = self.run_status_probes(&role.status, member);
         tokio::time::timeout(deadline, probes)
             .await
@@ -95,7 +93,7 @@ impl Prober {
             }
             None
         };
-        tokio::time::timeout(DEADLINE * self.patience, first)
+        tokio::time::timeout(STATUS_TIMEOUT * self.patience, first)
             .await
             .ok()?
     }
@@ -153,13 +151,13 @@ impl Prober {
         status
     }
 
-    /// Asks an instance about connectors; `None` if its role has none, or it does not answer.
+    /// Asks an instance about connectors; `None` if its role has none, or it does not respond.
     pub async fn probe_connectors(&self, member: &InstanceView) -> Option<Vec<ConnectorReport>> {
         let probe = self.view.role_view(&member.id)?.status.connectors.as_ref();
         self.probe_report(probe, member).await
     }
 
-    /// Parses the JSON that a probe captures; `None` without a probe or a valid answer.
+    /// Parses the JSON that a probe captures; `None` without a probe or a valid response.
     async fn probe_report<T: DeserializeOwned>(
         &self,
         probe: Option<&Probe>,
@@ -176,7 +174,7 @@ impl Prober {
     }
 }
 
-/// Describes a healthy instance: by a count such as `12 regions`, by the answer, or as `ok`.
+/// Describes a healthy instance: by a count such as `12 regions`, by the probe's value, or as `ok`.
 fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) -> String {
     let number = value.as_deref().and_then(|value| value.parse().ok());
     if let (Some(noun), Some(number)) = (&status.counted, number) {
@@ -187,7 +185,7 @@ fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) 
         .unwrap_or_else(|| "ok".to_owned())
 }
 
-/// Whether a probe's value is a word of a protocol, such as `true`, which tells people nothing.
+/// Whether a probe's value is a raw protocol token, such as `true`, which users can't interpret.
 fn reads_raw_answer(probe: &Probe) -> bool {
     match probe {
         Probe::Http { .. } | Probe::Send { .. } => true,
@@ -229,7 +227,7 @@ mod tests {
     #[async_trait]
     impl HealthProbe for SlowDriver {
         async fn probe(&self, _request: DriverRequest<'_>) -> ProbeAnswer {
-            tokio::time::sleep(DEADLINE * 2).await;
+            tokio::time::sleep(STATUS_TIMEOUT * 2).await;
             ProbeAnswer::Yes(None)
         }
     }
@@ -253,7 +251,7 @@ mod tests {
         }
     }
 
-    /// What `status` shows of an instance that answers its last question with this value.
+    /// Returns the health that `status` shows if an instance's last probe yields this value.
     fn shown(catalog: &Catalog, (service, role): (&str, &str), value: &str) -> String {
         let mut folders = catalog.iter();
         let folder = folders.find(|(name, _)| name.as_str() == service);
@@ -264,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_of_a_protocol_is_not_shown_as_health() {
+    fn raw_protocol_token_is_not_shown_as_health() {
         let catalog = Catalog::load(&[]).unwrap();
         let mut asked = 0;
         for (service, folder) in catalog.iter() {
@@ -281,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_is_shown_with_what_it_counts() {
+    fn count_is_shown_with_its_noun() {
         let status = StatusProbes {
             counted: Some("region".to_owned()),
             ..StatusProbes::default()

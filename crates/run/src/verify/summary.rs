@@ -7,7 +7,7 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 
 use super::probe::Prober;
 
-/// Probes all instances at once, each for a limited time. Returns their rows, and whether all are
+/// Probes all instances concurrently, each with a timeout. Returns their rows, and whether all are
 /// healthy.
 pub async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool) {
     let prober = prober.with_shared_answers();

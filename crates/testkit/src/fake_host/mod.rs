@@ -1,7 +1,7 @@
-//! Hosts in memory, for fast scenarios and for faults that are hard to make on real ones.
+//! In-memory hosts, for fast scenarios and for faults that are hard to cause on real hosts.
 //!
-//! A fake does what `steps.sh` does, as far as a plan can see it; the conformance scenarios run the
-//! same on fake, local and real hosts.
+//! A fake host mimics `steps.sh`, as far as a plan can observe it; the conformance scenarios run
+//! identically on fake, local and real hosts.
 
 mod power_cut;
 mod steps;
@@ -16,8 +16,10 @@ use sdtd_facts::{
     DirFact, FactsRequest, FileFact, HostFacts, UnitFact, is_garbled, read_state_files,
 };
 use sdtd_host::lock::{LEASE, LockOwner, LockRequest, LockResponse};
-use sdtd_host::step_script::{HostStatePaths, sync_groups};
-use sdtd_host::{HookResult, HostError, InMemoryHost, PackageUpload, RemoteHost, StepResult};
+use sdtd_host::{
+    HookResult, HostError, HostStatePaths, InMemoryHost, PackageUpload, RemoteHost, StepResult,
+    sync_groups,
+};
 use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{CpuArchitecture, HostName};
 use sdtd_plan_model::{InstanceView, Step, UnitChange};
@@ -25,24 +27,26 @@ use sdtd_plan_model::{InstanceView, Step, UnitChange};
 use power_cut::GroupUndo;
 pub use power_cut::UnsyncedFiles;
 
-/// A test's callback that answers a request to a fake host's port; it returns `None` if nothing listens there.
-/// It gets the cluster's state, the host, the port and the text sent.
+/// A test's callback that responds to a request to a fake host's port; `None` if nothing listens
+/// there. It gets the cluster's state, the host, the port and the request text.
 pub type PortResponder =
     Arc<dyn Fn(&FakeCluster, &HostName, u16, &str) -> Option<String> + Send + Sync>;
 
-/// A test's callback that gives a hook's result on a fake host, from the cluster's state, the host and the hook's path.
+/// A test's callback that returns a hook's result on a fake host, given the cluster's state, the
+/// host and the hook's path.
 pub type HookResponder = Arc<dyn Fn(&FakeCluster, &HostName, &str) -> HookResult + Send + Sync>;
 
-/// A test's callback that injects a fault into a step on a fake host; it returns `None` to let the step run.
-/// It gets the cluster's state before the step, the host and the step.
+/// A test's callback that injects a fault into a step on a fake host; `None` lets the step run. It
+/// gets the cluster's state before the step, the host and the step.
 pub type StepFault =
     Arc<dyn Fn(&FakeCluster, &HostName, &Step) -> Option<StepFaultKind> + Send + Sync>;
 
-/// A test's callback for each start or restart of a unit, which changes the fake host's state as the service would.
+/// A test's callback for each start or restart of a unit, which changes the fake host's state as
+/// the service would.
 pub type UnitStarter = Arc<dyn Fn(&mut FakeHostState, &HostName, &str) + Send + Sync>;
 
-/// A fault injected into a step on a fake host: the step fails, the connection breaks before or after it, or the host
-/// loses power.
+/// A fault injected into a step on a fake host: the step fails, the connection breaks before or
+/// after it, or the host loses power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepFaultKind {
     /// The step reports a failure; nothing was changed.
@@ -55,7 +59,8 @@ pub enum StepFaultKind {
     PowerCut(UnsyncedFiles),
 }
 
-/// The state of all fake hosts of a test, the log of their steps, and callbacks for ports, hooks and faults.
+/// The state of all fake hosts of a test, the log of their steps, and callbacks for ports, hooks
+/// and faults.
 #[derive(Default)]
 pub struct FakeCluster {
     /// The hosts.
@@ -64,9 +69,9 @@ pub struct FakeCluster {
     pub addresses: BTreeMap<String, HostName>,
     /// Every step that was done, as `<host>: <step>`, in order.
     pub done: Vec<String>,
-    /// Answers for the ports of all hosts.
+    /// The callback that responds on the ports of all hosts.
     pub responder: Option<PortResponder>,
-    /// Answers for the hooks of all instances.
+    /// The callback that returns the results of all hooks.
     pub hooks: Option<HookResponder>,
     /// Decides which steps fail.
     pub fault: Option<StepFault>,
@@ -77,35 +82,35 @@ pub struct FakeCluster {
 /// The state of a fake host: its files, users, units, packages and faults.
 #[derive(Debug, Clone, Default)]
 pub struct FakeHostState {
-    /// Whether it is off.
+    /// Whether the host is powered off.
     pub dead: bool,
-    /// Whether its service manager fails at every change of a unit.
+    /// Whether the host's service manager fails at every change of a unit.
     pub has_broken_systemd: bool,
-    /// Whether it never answers a request for the lock.
+    /// Whether the host never responds to a lock request.
     pub hangs: bool,
-    /// Its memory in megabytes.
+    /// The host's memory in megabytes.
     pub memory_mb: u64,
-    /// Its clock, in seconds since 1970.
+    /// The host's clock, in seconds since 1970.
     pub time: i64,
-    /// Its own address, if that is known.
+    /// The host's own IP address, if known.
     pub address: Option<std::net::Ipv4Addr>,
-    /// Its setting of `vm.swappiness`, where it has one.
+    /// The host's `vm.swappiness`, if it has one.
     pub swappiness: Option<u32>,
-    /// Whether it can't resolve its own name unless `/etc/hosts` has it.
+    /// Whether the host can resolve its own name only through an entry in `/etc/hosts`.
     pub nameless: bool,
-    /// Whether it has no `getent`, and so can't look up names.
+    /// Whether the host has no `getent`, and so can't look up names.
     pub lacks_getent: bool,
-    /// The addresses that it resolves names to, if not the usual one; `None`: it can't resolve the name.
+    /// Overrides of name resolution on the host; `None` makes a name unresolvable.
     pub names: BTreeMap<String, Option<String>>,
-    /// Its architecture; this machine's if not set.
+    /// The host's architecture; this machine's if not set.
     pub arch: Option<CpuArchitecture>,
-    /// Files.
+    /// The host's files, by path.
     pub files: BTreeMap<String, FileFact>,
-    /// Folders.
+    /// The host's directories, by path.
     pub dirs: BTreeMap<String, DirFact>,
-    /// Links.
+    /// The targets of the host's symlinks, by path.
     pub links: BTreeMap<String, String>,
-    /// Users.
+    /// The names of the host's users.
     pub users: std::collections::BTreeSet<String>,
     /// Names of packages in the store.
     pub store: std::collections::BTreeSet<String>,
@@ -113,24 +118,24 @@ pub struct FakeHostState {
     pub damaged: std::collections::BTreeSet<String>,
     /// Whether the connection breaks at every script that is not a step.
     pub cut_off: bool,
-    /// Packages of the distribution.
+    /// The installed packages of the distribution.
     pub distribution: std::collections::BTreeSet<String>,
-    /// Packages that arrived, by hash, with their sizes.
+    /// The sizes of uploaded packages, by SHA-256.
     pub incoming: BTreeMap<String, u64>,
-    /// Units.
+    /// The host's systemd units, by name.
     pub units: BTreeMap<String, UnitFact>,
-    /// How often it was rebooted.
+    /// The number of times that the host was rebooted.
     pub boots: u32,
-    /// The run that holds the cluster's lock on it, and the seconds since the last renewal.
+    /// The run that holds the cluster's lock on the host, and the seconds since the last renewal.
     pub lock: Option<(LockOwner, u64)>,
     /// Ports on which programs other than sdtd's services listen.
     pub listening: Vec<sdtd_facts::ListeningPort>,
-    /// How many bytes of packages were sent to it.
+    /// The number of package bytes that were uploaded to the host.
     pub bytes_received: u64,
 }
 
 impl FakeHostState {
-    /// Restarts the fake host: enabled units start with the configuration that is there now, others stop.
+    /// Reboots the fake host: enabled units start with their current configuration, others stop.
     pub fn reboot(&mut self) {
         self.boots += 1;
         self.dead = false;
@@ -317,7 +322,8 @@ impl InMemoryHost for FakeHost {
         Ok(facts)
     }
 
-    /// Applies steps with the test's faults until one fails, which is no error; passes each result to `report`.
+    /// Applies steps, with the test's faults, and passes each result to `report`. A failed step
+    /// ends the batch, but is not an error.
     fn run_steps(
         &self,
         state_paths: &HostStatePaths,
@@ -360,10 +366,10 @@ impl InMemoryHost for FakeHost {
                 undo = GroupUndo::default();
             }
             undo.remember(state, state_paths, step);
-            let answer = match refused {
-                Some(answer) => {
+            let result = match refused {
+                Some(result) => {
                     state.mark_begun(step);
-                    answer
+                    result
                 }
                 None => state.apply_step(state_paths, step),
             };
@@ -380,8 +386,8 @@ impl InMemoryHost for FakeHost {
             if fault == Some(StepFaultKind::LostAfter) {
                 return Err(cut_link_error());
             }
-            let bad = !matches!(answer, StepResult::Changed | StepResult::Ok);
-            report(first + offset, answer);
+            let bad = !matches!(result, StepResult::Changed | StepResult::Ok);
+            report(first + offset, result);
             if bad {
                 return Ok(());
             }
@@ -410,7 +416,8 @@ impl InMemoryHost for FakeHost {
         Ok(sent)
     }
 
-    /// Opens an in-memory stream on which the test's responder answers one request; fails if nothing listens there.
+    /// Opens an in-memory stream on which the test's responder handles one request; fails if
+    /// nothing listens on the port.
     fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let refused_error = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let (responder, host) = {
@@ -428,30 +435,30 @@ impl InMemoryHost for FakeHost {
             let mut request = vec![0; 1024];
             let n = far.read(&mut request).await.unwrap_or(0);
             let request = String::from_utf8_lossy(&request[..n]).into_owned();
-            let answer = {
+            let response = {
                 let cluster = cluster.lock().unwrap_or_else(PoisonError::into_inner);
                 responder(&cluster, &host, port, request.trim())
             };
-            let _ = far.write_all(answer.unwrap_or_default().as_bytes()).await;
+            let _ = far.write_all(response.unwrap_or_default().as_bytes()).await;
         });
         Ok(Box::pin(near))
     }
 
-    /// Returns the result that the test's hook callback gives for an instance's hook; exit code 0 without a callback.
+    /// Returns the result of the test's hook callback for a hook; exit code 0 without a callback.
     fn run_hook(&self, member: &InstanceView, hook: &str) -> HookResult {
         let cluster = self.lock_cluster();
         let path = format!("{}/{hook}", member.hooks);
-        let yes = HookResult {
+        let success = HookResult {
             code: Some(0),
             lines: Vec::new(),
         };
         cluster
             .hooks
             .clone()
-            .map_or(yes, |hooks| hooks(&cluster, &self.host, &path))
+            .map_or(success, |hooks| hooks(&cluster, &self.host, &path))
     }
 
-    /// Whether the host never answers a request for the lock.
+    /// Whether the host never responds to a lock request.
     fn hangs(&self) -> bool {
         self.lock_cluster()
             .hosts
@@ -504,7 +511,8 @@ impl InMemoryHost for FakeHost {
         running_host(&self.lock_cluster(), &self.host).map(|_| ())
     }
 
-    /// Fakes a script by its text: reboots, times out, prints the boot count or a damaged file, or fails; else exits 0.
+    /// Simulates a script based on its text: reboots, times out, prints the boot count or a damaged
+    /// file, or fails; otherwise exits with 0.
     fn run_script(
         &self,
         script: &str,
@@ -547,7 +555,8 @@ impl InMemoryHost for FakeHost {
         Ok(Some(0))
     }
 
-    /// Returns all lines of an instance's log file on the fake host; a placeholder if there is no such file.
+    /// Returns all lines of an instance's log file on the fake host; a placeholder if there is
+    /// none.
     fn read_log_tail(&self, member: &InstanceView) -> Vec<String> {
         let cluster = self.lock_cluster();
         let state = cluster.hosts.get(&self.host);
@@ -559,7 +568,7 @@ impl InMemoryHost for FakeHost {
     }
 }
 
-/// Returns a map from the fake host's own name to `127.0.1.1`; empty if the host can't resolve its name.
+/// Returns a map from the fake host's own name to `127.0.1.1`; empty if it can't resolve that name.
 fn hostname_entry(state: &FakeHostState, host: &HostName) -> BTreeMap<String, String> {
     let hosts = state.files.get("/etc/hosts");
     let line = format!("127.0.1.1 {host}");
@@ -569,7 +578,8 @@ fn hostname_entry(state: &FakeHostState, host: &HostName) -> BTreeMap<String, St
     known.then_some(pair).into_iter().collect()
 }
 
-/// Returns the addresses of the names that the fake host can resolve, and of its own name; none without `getent`.
+/// Returns the addresses of the names that the fake host can resolve, including its own name; empty
+/// without `getent`.
 fn resolvable_names(
     state: &FakeHostState,
     host: &HostName,
@@ -596,7 +606,8 @@ fn clone_pair<K: Clone, V: Clone>((key, value): (&K, &V)) -> (K, V) {
     (key.clone(), value.clone())
 }
 
-/// Runs the hook of a one-time step that is not done yet; returns the step's result if the hook fails, else `None`.
+/// Runs the hook of a one-time step that is not done yet. Returns the step's result if the hook
+/// fails, else `None`.
 fn run_one_time_hook(cluster: &FakeCluster, host: &HostName, step: &Step) -> Option<StepResult> {
     let Step::Once { hook, marker, .. } = step else {
         return None;
@@ -604,8 +615,8 @@ fn run_one_time_hook(cluster: &FakeCluster, host: &HostName, step: &Step) -> Opt
     if cluster.hosts.get(host)?.files.contains_key(marker) {
         return None;
     }
-    let answer = (cluster.hooks.as_ref()?)(cluster, host, hook);
-    (answer.code != Some(0)).then_some(StepResult::Failed(answer.lines))
+    let result = (cluster.hooks.as_ref()?)(cluster, host, hook);
+    (result.code != Some(0)).then_some(StepResult::Failed(result.lines))
 }
 
 /// Returns the error of a connection that was cut.

@@ -1,27 +1,27 @@
-//! What a power cut leaves of the steps that a fake host has not synced yet.
+//! Simulates the effect of a power cut on the writes that a fake host has not synced yet.
 //!
-//! The fake follows the protocol of `steps.sh`: earlier groups of steps are complete, and the claims
-//! of the interrupted group are in the ledger. Its files may then come back in a worse state than
-//! that protocol allows, as on a card that confirms writes before it has made them.
+//! The fake follows the protocol of `steps.sh`: earlier groups of steps are complete, and the
+//! claims of the interrupted group are in the ledger. That group's files may be more damaged than
+//! the protocol allows, as on an SD card that acknowledges writes before they are durable.
 
 use sdtd_facts::FileFact;
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::HostStatePaths;
 use sdtd_plan_model::Step;
 
 use super::FakeHostState;
 
-/// How the files that an interrupted group of steps has written come back.
+/// The state of an interrupted group's files after a power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnsyncedFiles {
-    /// As they were before: new ones are missing.
+    /// The writes are lost: files have their old content, and new files are missing.
     Lost,
-    /// Without content.
+    /// The files are truncated to zero length.
     Empty,
-    /// With their size, but full of NULs.
+    /// The files have their new size, but contain only NULs.
     Zeroed,
 }
 
-/// The files that the steps of a group have written, each as it was before.
+/// The previous state of each file that the steps of a group have written.
 #[derive(Default)]
 pub(super) struct GroupUndo {
     files: Vec<(String, Option<FileFact>)>,
@@ -30,7 +30,7 @@ pub(super) struct GroupUndo {
 }
 
 impl GroupUndo {
-    /// Notes what a step is about to overwrite.
+    /// Saves the state that a step is about to overwrite.
     pub(super) fn remember(&mut self, host: &FakeHostState, paths: &HostStatePaths, step: &Step) {
         let ledger = host.files.get(&format!("{}/ledger", paths.state));
         self.ledger_length
@@ -43,7 +43,7 @@ impl GroupUndo {
 }
 
 impl FakeHostState {
-    /// Switches the host off within `group`, and damages what that has written so far.
+    /// Powers the host off in the middle of `group`, and damages the files written so far.
     pub(super) fn cut_power(
         &mut self,
         paths: &HostStatePaths,
@@ -61,7 +61,7 @@ impl FakeHostState {
             }
         }
 
-        // On such a card, the claims of the group are not safe either.
+        // A card that zeroes unsynced files also zeroes the group's entries in the ledger.
         let writes_files = group.iter().any(|step| matches!(step, Step::File { .. }));
         let ledger = self.files.get_mut(&format!("{}/ledger", paths.state));
         if let (UnsyncedFiles::Zeroed, true, Some(ledger)) = (damage, writes_files, ledger) {

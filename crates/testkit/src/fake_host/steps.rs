@@ -1,15 +1,13 @@
-//! What steps do to a fake host.
+//! Applies steps to a fake host.
 
 use sdtd_facts::{DirFact, FileFact, PathClaim, is_garbled};
-use sdtd_host::StepResult;
-use sdtd_host::step_script::HostStatePaths;
-use sdtd_plan_model::marked_block::replace_marked_block;
-use sdtd_plan_model::{Step, UnitChange};
+use sdtd_host::{HostStatePaths, StepResult};
+use sdtd_plan_model::{Step, UnitChange, replace_marked_block};
 
 use super::FakeHostState;
 
 /// Folders and files that every system has, so that sdtd never creates them.
-const SYSTEM: [&str; 10] = [
+const SYSTEM_PATHS: [&str; 10] = [
     "/etc",
     "/etc/hosts",
     "/etc/profile",
@@ -60,7 +58,8 @@ impl FakeHostState {
             Step::Block {
                 path, name, after, ..
             } => {
-                let is_new = !self.files.contains_key(path) && !SYSTEM.contains(&path.as_str());
+                let is_new =
+                    !self.files.contains_key(path) && !SYSTEM_PATHS.contains(&path.as_str());
                 self.claim_path(state_paths, path, is_new.then_some(PathClaim::File));
                 let sign = if after.is_some() { '+' } else { '-' };
                 self.write_ledger(state_paths, &format!("{sign} block \"{path}\"\n"));
@@ -148,7 +147,8 @@ impl FakeHostState {
         self.users.insert(name.to_owned())
     }
 
-    /// Applies a step that removes something or restores a folder's owner; returns whether it changed anything.
+    /// Applies a step that removes something or restores a folder's owner; returns whether it
+    /// changed anything.
     fn apply_removal(&mut self, state_paths: &HostStatePaths, step: &Step) -> bool {
         match step {
             Step::RemoveEmpty { path } => {
@@ -211,7 +211,8 @@ impl FakeHostState {
         }
     }
 
-    /// Changes the fake `vm.swappiness` from `before` to `after`; `Ok` if it is that already, `Stale` if it is neither.
+    /// Changes the fake `vm.swappiness` from `before` to `after`; `Ok` if it is `after` already,
+    /// `Stale` if it is neither.
     fn set_sysctl(&mut self, before: &str, after: &str) -> StepResult {
         let now = self.swappiness.map(|n| n.to_string()).unwrap_or_default();
         if now == after {
@@ -239,14 +240,14 @@ impl FakeHostState {
             if self.dirs.contains_key(folder) {
                 continue;
             }
-            let is_new = !SYSTEM.contains(&folder);
+            let is_new = !SYSTEM_PATHS.contains(&folder);
             self.claim_path(state_paths, folder, is_new.then_some(PathClaim::Folder));
             let (mode, owner) = ("0755".to_owned(), "root".to_owned());
             self.dirs.insert(folder.to_owned(), DirFact { mode, owner });
         }
     }
 
-    /// Records `claim` for a path in the ledger; does nothing for `None`, or inside sdtd's state folder.
+    /// Records `claim` for a path in the ledger, unless it is `None` or in sdtd's state folder.
     fn claim_path(&mut self, state_paths: &HostStatePaths, path: &str, claim: Option<PathClaim>) {
         let is_state =
             path == state_paths.state || path.starts_with(&format!("{}/", state_paths.state));
@@ -267,8 +268,8 @@ impl FakeHostState {
         }
     }
 
-    /// Writes the marked block `name` into a fake file, or removes it for `None`; `Stale` if its markers are broken.
-    /// Creates the file if it is missing.
+    /// Writes the marked block `name` into a fake file, or removes it for `None`; `Stale` if its
+    /// markers are broken. Creates the file if it is missing.
     fn replace_marked_block(&mut self, path: &str, name: &str, after: Option<&str>) -> StepResult {
         let empty_file = || FileFact {
             text: String::new(),
@@ -327,14 +328,15 @@ impl FakeHostState {
         inside.map(|(_, file)| file.text.len() as u64).sum()
     }
 
-    /// Removes a fake path with all below it, also units and packages, and updates the ledger; true if it existed.
+    /// Removes a path recursively, including units and packages, and updates the ledger. Returns
+    /// whether the path existed.
     fn remove_path(&mut self, state_paths: &HostStatePaths, path: &str) -> bool {
         let below = format!("{path}/");
         let is_inside = |p: &str| p == path || p.starts_with(&below);
         let count_entries = |s: &Self| s.files.len() + s.dirs.len() + s.links.len() + s.store.len();
         let before = count_entries(self);
         self.write_ledger(state_paths, &format!("- path \"{path}\"\n"));
-        // Another cluster may have a unit of its own.
+        // Keep a unit if another cluster has a unit of the same name.
         let has_other_owner = |unit: &str| {
             let end = format!("/units/{unit}");
             self.dirs
@@ -359,8 +361,8 @@ impl FakeHostState {
 }
 
 /// Returns [`StepResult::Changed`] for true, else [`StepResult::Ok`].
-fn changed_if(yes: bool) -> StepResult {
-    if yes {
+fn changed_if(has_changed: bool) -> StepResult {
+    if has_changed {
         StepResult::Changed
     } else {
         StepResult::Ok

@@ -13,7 +13,7 @@ use super::workload::Workload;
 /// The workload, measurements and verdict of a finished benchmark.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct BenchResult {
-    /// When it ended, in milliseconds since 1970.
+    /// When the benchmark ended, in Unix milliseconds.
     pub time_ms: i64,
     /// The load that was asked for.
     pub workload: Workload,
@@ -25,7 +25,7 @@ pub struct BenchResult {
     pub peak: Option<StepMeasurement>,
     /// The last step at a fixed rate.
     pub steady: StepMeasurement,
-    /// What limits the cluster.
+    /// The verdict on what limits the cluster.
     pub verdict: BenchVerdict,
 }
 
@@ -50,7 +50,7 @@ impl BenchResult {
         results
     }
 
-    /// Appends the result to a file as a line of JSON, and creates the file and its folder if
+    /// Appends the result to a file as a line of JSON, and creates the file and its directory if
     /// needed.
     ///
     /// # Errors

@@ -23,19 +23,20 @@ use super::worker_protocol::{WorkerReport, WorkerSetup, WorkerStep};
 use super::workload::{PayloadPool, Workload};
 use crate::quantities::{format_throughput, now_ms};
 
-/// The beginning of a benchmark's topic. The second at which it expires and a random number follow.
+/// The prefix of a benchmark topic's name. The expiry time in Unix seconds and a random number
+/// follow.
 const TOPIC_PREFIX: &str = "sdtd-bench-";
 /// How long the messages of a benchmark that was killed stay on the disks.
 const RETENTION: Duration = Duration::from_secs(600);
-/// How often a search tries a fixed rate, each time 90 % of what the step before reached.
-const SEARCH_ATTEMPTS: u32 = 3;
-/// The time from ordering a step until a host's last sample covers only time under load.
+/// How many fixed rates a search tries, each at 90 % of the previous step's throughput.
+const MAX_SEARCH_ATTEMPTS: u32 = 3;
+/// The delay from the start of a step until a host's latest sample covers only time under load.
 const SAMPLING_DELAY: Duration = Duration::from_secs(3);
 
 /// A note or a measurement that a running benchmark has for the user.
 #[derive(Debug)]
 pub enum BenchEvent<'a> {
-    /// A sentence, such as which step begins.
+    /// A status message, such as which step begins.
     Note(String),
     /// The measurement of the running step so far; sent each second.
     Progress(&'a StepMeasurement),
@@ -70,7 +71,7 @@ pub struct BenchRun<'a> {
     pub workload: Workload,
     /// How long each measured step lasts.
     pub duration: Duration,
-    /// The limits of the disks.
+    /// The load forecast, with the disk space that the benchmark may use.
     pub forecast: &'a LoadForecast,
     /// Shows progress to the user.
     pub on_event: &'a dyn Fn(BenchEvent<'_>),
@@ -84,7 +85,7 @@ impl BenchRun<'_> {
     /// `BenchLoadFailed` if no worker can be started or one fails; `BenchFillsDisk`; `Interrupted`;
     /// or the client's problem if the topic can't be created.
     pub async fn run(&self, placement: &LoadPlacement) -> Result<BenchResult, Problem> {
-        let lifetime = self.duration * (SEARCH_ATTEMPTS + 1) + Duration::from_secs(3600);
+        let lifetime = self.duration * (MAX_SEARCH_ATTEMPTS + 1) + Duration::from_secs(3600);
         let topic = format!(
             "{TOPIC_PREFIX}{}-{:08x}",
             now_ms().unsigned_abs() / 1000 + lifetime.as_secs(),
@@ -118,7 +119,7 @@ impl BenchRun<'_> {
             }
         }
 
-        // Creating is never interrupted: the topic could appear after its deletion.
+        // Never interrupt the creation: the topic could otherwise appear after its deletion.
         let result = match self
             .client
             .create_temporary_topic(&self.plan_topic(&setup.topic, workers.len()))
@@ -187,11 +188,12 @@ impl BenchRun<'_> {
         topic: &str,
     ) -> Result<BenchResult, Problem> {
         let wanted = self.workload.bytes_per_s.map(|rate| rate as f64);
-        // The forecast has checked a given rate. A search divides the space among its steps.
+        // The forecast has already checked a fixed rate against the disk space. A search divides
+        // that space among its steps.
         let shares = if wanted.is_some() {
             1
         } else {
-            SEARCH_ATTEMPTS + 2
+            MAX_SEARCH_ATTEMPTS + 2
         };
         let limits = StepLimits {
             bytes_per_s: wanted,
@@ -212,7 +214,7 @@ impl BenchRun<'_> {
 
         let mut steady = self.announce_and_run_step(workers, topic, limits).await?;
         let peak = wanted.is_none().then(|| steady.clone());
-        for _ in 0..SEARCH_ATTEMPTS {
+        for _ in 0..MAX_SEARCH_ATTEMPTS {
             if wanted.is_some() || steady.is_sustained() {
                 break;
             }
@@ -268,8 +270,8 @@ impl BenchRun<'_> {
         Ok(step)
     }
 
-    /// Has all workers run their share of a step while it samples the hosts; fails if a worker does
-    /// or a disk fills.
+    /// Runs a step on all workers while sampling the hosts; fails if a worker fails or a disk
+    /// fills.
     async fn run_step(
         &self,
         workers: &mut [WorkerProcess],
@@ -309,7 +311,7 @@ impl BenchRun<'_> {
 
             let snapshot = self.collector.snapshot();
             self.forecast.check_free_space(&snapshot)?;
-            // Later the workers only empty their queues.
+            // Skip later samples: by then the workers only drain their queues.
             if now <= started + limits.duration + SAMPLING_DELAY / 2 {
                 recorder.borrow_mut().add_snapshot(&snapshot, topic);
             }
@@ -328,7 +330,7 @@ async fn run_worker_step(
     step: WorkerStep,
     recorder: &RefCell<StepRecorder>,
 ) -> Result<(), Problem> {
-    let place = worker.location_name();
+    let location = worker.location_name();
     let reports = async {
         worker.send_order(&step).await?;
         let mut reported_until_s = 0.0;
@@ -346,21 +348,20 @@ async fn run_worker_step(
             recorder
                 .measurement
                 .worker_cores
-                .insert(place.clone(), cpu_cores);
+                .insert(location.clone(), cpu_cores);
         }
         anyhow::Ok(())
     };
     reports.await.map_err(|error| {
         Problem::new(
             ErrorCode::BenchLoadFailed,
-            format!("the load on {place} failed: {error:#}"),
+            format!("the load on {location} failed: {error:#}"),
         )
         .with_help("`sdtd status` shows whether the brokers survived it")
     })
 }
 
-/// Whether a topic has exactly the kind of name that benchmarks give, and the time in that name has
-/// passed.
+/// Whether a topic's name has exactly a benchmark's format, and its expiry time has passed.
 fn is_expired_topic(name: &str) -> bool {
     let parts = name
         .strip_prefix(TOPIC_PREFIX)

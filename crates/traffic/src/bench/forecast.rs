@@ -1,4 +1,4 @@
-//! Says before a benchmark what its load means for each host, and how much it may write.
+//! Forecasts a benchmark's load on each host, and how much it may write.
 //!
 //! With R replicas on N brokers, each broker stores, receives and sends R/N of what is produced and
 //! read once.
@@ -24,17 +24,18 @@ const USABLE_FRACTION: f64 = 0.5;
 const MESSAGE_OVERHEAD: f64 = 20.0;
 /// The bytes that a search for the highest rate must be able to write.
 const MIN_SEARCH_BYTES: f64 = 100e6;
-/// How long the load runs before it is measured, so that brokers have compiled their hot code.
+/// How long the load runs before it is measured, so that the brokers' JIT has compiled hot code.
 pub(super) const WARM_UP: Duration = Duration::from_secs(5);
 
 /// The share of a benchmark's load that falls on a host, and the host's free space and link speed.
 #[derive(Debug, Clone, Serialize)]
 pub struct HostForecast {
-    /// The bytes that its disk stores, and its link carries each way, for each byte of values.
+    /// The bytes that the host's disk stores, and its link carries each way, for each byte of
+    /// message values.
     pub load_factor: f64,
-    /// Its free space; local hosts divide theirs, since they share a disk.
+    /// The host's free disk space. Local hosts divide theirs, since they share a disk.
     pub free_bytes: f64,
-    /// The speed of its link, if known.
+    /// The speed of the host's network link, if known.
     pub link_bytes_per_s: Option<f64>,
 }
 
@@ -53,7 +54,7 @@ impl LoadForecast {
     /// Computes each broker host's share of a workload, and the most that it may write.
     ///
     /// # Errors
-    /// `ServiceUnreachable` if a broker or its host does not answer.
+    /// `ServiceUnreachable` if a broker or its host does not respond.
     pub fn new(
         workload: &Workload,
         brokers: &[BrokerAddress],

@@ -31,15 +31,15 @@ use crate::quantities::now_ms;
 /// How long a partition may be unavailable before the benchmark fails; enough for a leader
 /// election.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time in which the producer and the consumer find their partitions before the first message
+/// The time that the producer and the consumer get to find their leaders before the first message
 /// is due.
 const LEAD_TIME: Duration = Duration::from_secs(1);
 /// How long the consumer may go on after the last acknowledgement.
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
-/// The bytes that go to one partition before the next has its turn: large batches cost brokers less
+/// The bytes sent to one partition before switching to the next: large batches cost brokers less
 /// (KIP-794).
 const BYTES_PER_TURN: f64 = 500e3;
-/// The longest turn, so that a low rate reaches all partitions too.
+/// The longest time on one partition, so that a low rate reaches all partitions too.
 const SECONDS_PER_TURN: f64 = 0.1;
 
 /// Runs a benchmark worker: generates the load ordered on standard input, and prints JSON reports
@@ -273,7 +273,7 @@ impl LoadWorker {
         let options = ConsumerOptions {
             topic: setup.topic.clone(),
             partitions: PartitionSelection::Given(step.partitions.clone()),
-            // Not the end: a slow lookup would miss the first messages.
+            // Start by time, not at the end: a slow offset lookup would miss the first messages.
             from: LogPosition::Time(start_ms + 1),
             is_following: true,
             timeout: PARTITION_TIMEOUT / 3,

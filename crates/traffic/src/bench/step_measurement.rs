@@ -37,13 +37,13 @@ pub struct LatencyPercentiles {
 /// The throughput and latency of the messages that were acknowledged, or read back, in a step.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct TrafficMeasurement {
-    /// Their number.
+    /// The number of messages.
     pub messages: u64,
-    /// The seconds from the start of the step to the last of them.
+    /// The seconds from the start of the step to the last message.
     pub seconds: f64,
-    /// The bytes of their values per second.
+    /// The bytes of message values per second.
     pub bytes_per_s: f64,
-    /// Their latency, from when each was due.
+    /// The messages' latency, measured from when each was due.
     pub latency_ms: LatencyPercentiles,
 }
 
@@ -58,13 +58,13 @@ pub struct StepMeasurement {
     pub read_back: Option<TrafficMeasurement>,
     /// The mean usage of each host.
     pub hosts: BTreeMap<HostName, HostUsage>,
-    /// The cores that each worker used, by its place.
+    /// The CPU cores that each worker used, by its host name or `this machine`.
     pub worker_cores: BTreeMap<String, f64>,
     /// Whether a replica of the benchmark's topic was out of sync at some time.
     pub had_lagging_replicas: bool,
-    /// The hosts and instances that did not answer at some time, with the cause.
+    /// The hosts and instances that did not respond at some time, with the cause.
     pub missing: BTreeMap<String, String>,
-    /// What was acknowledged in each whole second. Results of earlier versions lack it.
+    /// The acknowledged writes in each whole second. Results of earlier versions lack this field.
     #[serde(default)]
     pub series: Vec<SecondMeasurement>,
 }
@@ -74,7 +74,7 @@ pub struct StepMeasurement {
 pub struct SecondMeasurement {
     /// The bytes of the values that were acknowledged.
     pub bytes: u64,
-    /// The longest that one of them took, in milliseconds.
+    /// The highest latency of these messages, in milliseconds.
     pub max_latency_ms: f64,
 }
 
@@ -134,8 +134,8 @@ impl TrafficSum {
         }
     }
 
-    /// Returns throughput and percentiles so far. The throughput is at most `wanted`, which few
-    /// messages can exceed.
+    /// Returns throughput and percentiles so far. The throughput is capped at `wanted`, which a
+    /// step with few messages could otherwise exceed.
     pub fn to_measurement(&self, wanted: Option<f64>) -> TrafficMeasurement {
         let [p50, p95, p99, p999, max] = [0.5, 0.95, 0.99, 0.999, 1.0]
             .map(|quantile| self.latencies.value_at_quantile(quantile) as f64 / 1e3);
@@ -167,7 +167,7 @@ pub(super) struct StepRecorder {
 }
 
 impl StepRecorder {
-    /// Spreads a worker's report evenly over the seconds since its report before, at `since_s`.
+    /// Spreads a worker's report evenly over the seconds since its previous report, at `since_s`.
     pub fn add_to_series(&mut self, since_s: f64, report: &TrafficReport) {
         let until_s = report.last_at_s;
         if until_s <= since_s {
@@ -270,7 +270,7 @@ mod tests {
 
         let series = &recorder.measurement.series;
         assert_eq!(
-            Vec::from_iter(series.iter().map(|one| one.bytes)),
+            series.iter().map(|second| second.bytes).collect::<Vec<_>>(),
             [100, 200, 100]
         );
         assert_eq!(series[2].max_latency_ms.round() as u64, 7);

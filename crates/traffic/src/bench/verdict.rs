@@ -1,4 +1,4 @@
-//! Names the resource that limits a cluster, by the utilization of each one (Brendan Gregg's USE
+//! Identifies a cluster's bottleneck by the utilization of each resource (Brendan Gregg's USE
 //! method).
 
 use serde::{Deserialize, Serialize};
@@ -61,26 +61,27 @@ impl Bottleneck {
     }
 }
 
-/// The utilization of one resource in one place, from 0 to 1.
+/// The utilization of one resource of one host, from 0 to 1.
 struct ResourceUse<'a> {
     resource: Bottleneck,
     place: &'a str,
     utilization: f64,
 }
 
-/// The resource that limited a benchmark and where, with an explanation, advice and reservations.
+/// The resource that limited a benchmark and on which hosts, with an explanation, advice and
+/// caveats.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct BenchVerdict {
     /// The saturated resource; `None` if the wanted rate was sustained, or nothing measured was
     /// saturated.
     pub bottleneck: Option<Bottleneck>,
-    /// The hosts on which it was saturated.
+    /// The hosts on which the resource was saturated.
     pub hosts: Vec<String>,
     /// The verdict in a sentence or two.
     pub summary: String,
-    /// What would help.
+    /// Advice on how to raise the limit.
     pub advice: Vec<String>,
-    /// Why the figures may not hold.
+    /// Caveats: why the measurements may be misleading.
     pub warnings: Vec<String>,
 }
 
@@ -205,7 +206,7 @@ fn list_advice(bottleneck: Bottleneck, workload: &Workload) -> Vec<String> {
     advice
 }
 
-/// Lists the reasons why a step's figures may not hold.
+/// Lists the reasons why a step's measurements may be misleading.
 fn list_warnings(
     step: &StepMeasurement,
     workload: &Workload,

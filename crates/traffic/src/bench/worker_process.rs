@@ -8,10 +8,9 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tracing::debug;
 
-use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{
-    CommandChannel, ConnectedHosts, InteractiveScript, LocalMachine, PackageUpload, RemoteHost,
-    ShellHost,
+    CommandChannel, ConnectedHosts, HostStatePaths, InteractiveScript, LocalMachine, PackageUpload,
+    RemoteHost, ShellHost,
 };
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::{CpuArchitecture, HostName};
@@ -20,11 +19,12 @@ use sdtd_run::fleet::host_state_paths;
 
 use super::worker_protocol::{WorkerReport, WorkerSetup};
 
-/// The most hosts that are chosen to generate load.
+/// The maximum number of hosts that are chosen to generate load.
 const MAX_WORKERS: usize = 3;
-/// How long a worker may be silent.
+/// How long to wait for a worker's next report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
-/// When a host ends a worker at the latest. A worker ends by itself when its connection does.
+/// The timeout after which a host kills a worker. A worker exits by itself when its connection
+/// closes.
 const WORKER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Where the load of a benchmark is generated.
@@ -200,7 +200,7 @@ impl WorkerLauncher<'_> {
         Ok(shell)
     }
 
-    /// Copies this program into sdtd's folder on a host unless it is there, and starts it as a
+    /// Uploads this program to sdtd's directory on a host unless it is there, and starts it as a
     /// worker, as `nobody`.
     async fn start_on_host(
         &self,

@@ -11,7 +11,7 @@ use sdtd_security::ClientIdentity;
 
 use super::workload::Workload;
 
-/// The first line to a worker.
+/// The setup that a worker receives as its first line.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct WorkerSetup {
     /// The name of the service's driver.
@@ -37,7 +37,7 @@ pub(super) struct WorkerStep {
 /// last report.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct TrafficReport {
-    /// The bytes of their values.
+    /// The total bytes of the messages' values.
     pub bytes: u64,
     /// Latencies in microseconds, each with its number of messages.
     pub latencies: Vec<(u64, u64)>,
@@ -48,17 +48,17 @@ pub(super) struct TrafficReport {
 /// A line from a worker to `sdtd bench`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum WorkerReport {
-    /// It runs and reaches all brokers.
+    /// The worker is running and reaches all brokers.
     Ready,
-    /// Its traffic since the last report, and the mean number of cores that it has used in this
-    /// step.
+    /// The worker's traffic since its last report, and the mean number of cores that it has used in
+    /// this step.
     Progress {
         acknowledged: TrafficReport,
         read_back: TrafficReport,
         cpu_cores: f64,
     },
-    /// It has finished the step.
+    /// The worker has finished the step.
     StepDone,
-    /// It has failed, and ends.
+    /// The worker has failed, and exits.
     Failed(Problem),
 }

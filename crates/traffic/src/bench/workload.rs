@@ -1,4 +1,4 @@
-//! The load that a user asks for.
+//! The workload of a benchmark: its rate, payloads, replication and compression.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -7,8 +7,8 @@ use sdtd_driver::messaging::BatchCompression;
 
 use crate::samples::SampleKind;
 
-/// The bytes of different values that a worker sends in turn; far more than a compressor looks
-/// back.
+/// The total size of the distinct values that a worker cycles through; far larger than a
+/// compressor's window.
 const POOL_BYTES: usize = 1 << 20;
 
 /// The content of a benchmark's messages: random bytes of one size, or a kind of sample.
@@ -17,7 +17,7 @@ const POOL_BYTES: usize = 1 << 20;
 pub enum PayloadKind {
     /// This many random bytes.
     RandomBytes(u64),
-    /// Invented JSON documents.
+    /// Synthetic JSON documents.
     Sample(SampleKind),
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::{Cluster, HostConnection};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::HostName;
@@ -112,7 +112,9 @@ async fn report_maintenance(
     match outcome {
         MaintenanceOutcome::Declined => Err(run.fail(CommandError::Declined, UNCHANGED).await),
         MaintenanceOutcome::NotBegun(failure) => Err(run.fail(failure, UNCHANGED).await),
-        MaintenanceOutcome::Incomplete(failure) => {
+        MaintenanceOutcome::Incomplete { error, lock_loss } => {
+            let mut failure = CommandFailure::from(error);
+            failure.problems.extend(lock_loss);
             Err(run.fail(failure, "not all hosts were maintained").await)
         }
         MaintenanceOutcome::Done => {
@@ -128,7 +130,7 @@ async fn report_maintenance(
     }
 }
 
-/// Returns the named hosts, each once; all hosts if none is named.
+/// Returns the named hosts without duplicates; all hosts if none is named.
 fn selected_hosts(cluster: &Cluster, names: &[String]) -> Result<Vec<HostName>, CommandFailure> {
     if names.is_empty() {
         return Ok(cluster.hosts.keys().cloned().collect());
@@ -189,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_ends_a_boot_is_known_by_its_program() {
+    fn reboot_commands_are_detected_by_program_name() {
         for command in [
             "reboot",
             "/sbin/reboot",

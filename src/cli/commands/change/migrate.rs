@@ -3,10 +3,9 @@
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::SettingMigration;
-use sdtd_inventory::edit::set_scalar;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
@@ -18,7 +17,7 @@ use crate::cli::args::roll::RollArgs;
 use crate::cli::args::timings::TimingsArg;
 use crate::cli::context::change::{RequestedChange, apply_request};
 use crate::cli::context::inventory::OpenedInventory;
-use crate::cli::context::inventory_edit::{InventoryEdit, open_with_edit};
+use crate::cli::context::inventory_edit::{InventoryEdit, open_with_edit, set_setting};
 use crate::cli::context::operator::confirm_by_name;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
@@ -64,19 +63,20 @@ pub(crate) async fn run_migrate_command(global: &GlobalArgs, args: &MigrateArgs)
 
     let run = begin_run(global, opened, "migrate", UnreachablePolicy::Fatal).await?;
     if args.finalize {
-        let AvailableMigration { migration: way, .. } = &found;
+        let AvailableMigration { migration, .. } = &found;
         let what = format!(
             "After this the cluster can't return from `{}` to `{}`.",
-            way.to, way.from
+            migration.to, migration.from
         );
         if let Err(failure) = confirm_by_name(global, &run, "finalizing", &what).await {
             return Err(run.fail(failure, "nothing was changed").await);
         }
     }
 
-    let action = match args.finalize {
-        true => RequestedAction::FinalizeMigration(found.service),
-        false => RequestedAction::default(),
+    let action = if args.finalize {
+        RequestedAction::FinalizeMigration(found.service)
+    } else {
+        RequestedAction::default()
     };
     let request = args.roll.request(action);
     let change = RequestedChange { request, edit };
@@ -91,15 +91,16 @@ fn open_with_migration(
     let (mut name, mut inventory) = (args.way.clone(), args.inventory.clone());
     inventory.separate_from_subject("migration", &mut name)?;
 
-    let mut way = None;
+    let mut migration = None;
     let (opened, edit) = open_with_edit(global, &inventory, |catalog, text| {
         let found = find_migration(catalog, &name)?;
-        let value = match args.undo {
-            true => &found.migration.from,
-            false => &found.migration.to,
+        let value = if args.undo {
+            &found.migration.from
+        } else {
+            &found.migration.to
         };
         let text = set_setting(text, found.service.as_str(), &found.setting, value);
-        way = Some(found);
+        migration = Some(found);
         text
     })?;
 
@@ -110,10 +111,10 @@ fn open_with_migration(
             format!("there is no migration `{name}`"),
         )
     };
-    Ok((opened, edit, way.ok_or_else(unknown_migration_error)?))
+    Ok((opened, edit, migration.ok_or_else(unknown_migration_error)?))
 }
 
-/// Finds a migration of any service by its name; the error for an unknown one lists all.
+/// Finds a migration of any service by name. The error lists all known migrations.
 fn find_migration(catalog: &Catalog, name: &str) -> Result<AvailableMigration, CommandFailure> {
     let mut known = Vec::new();
     for (service, folder) in catalog.iter() {
@@ -137,38 +138,12 @@ fn find_migration(catalog: &Catalog, name: &str) -> Result<AvailableMigration, C
     Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
-fn set_setting(
-    text: &str,
-    service: &str,
-    key: &str,
-    value: &str,
-) -> Result<String, CommandFailure> {
-    set_scalar(text, &["services", service, key], value).map_err(|error| {
-        let help = format!(
-            "write `services: {{ {service}: {{ {key}: {value} }} }}`; then run `sdtd deploy`"
-        );
-        CommandFailure::new(
-            FailureKind::Usage,
-            Problem::new(ErrorCode::InventoryNotEditable, error.to_string()).with_help(help),
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_value_is_written_where_there_is_none_yet_and_put_back() {
-        let text = "services: { db: { nodes: 3 } }\n";
-        let there = set_setting(text, "db", "kept", "itself").unwrap();
-        assert_eq!(there, "services: { db: { kept: itself, nodes: 3 } }\n");
-        let back = set_setting(&there, "db", "kept", "elsewhere").unwrap();
-        assert_eq!(back, "services: { db: { kept: elsewhere, nodes: 3 } }\n");
-    }
-
-    #[test]
-    fn a_way_is_found_by_its_name() {
+    fn migration_is_found_by_name() {
         let catalog = Catalog::load(&[]).unwrap();
         let found = find_migration(&catalog, "kraft").ok().unwrap();
         assert_eq!(

@@ -36,9 +36,10 @@ pub struct RebalanceArgs {
 pub(crate) async fn run_rebalance(global: &GlobalArgs, args: &RebalanceArgs) -> CommandResult {
     let opened = open_inventory(global, &args.inventory)?;
     let run = begin_run(global, opened, "rebalance", UnreachablePolicy::Fatal).await?;
-    let action = match args.cancel {
-        true => RequestedAction::CancelMoves,
-        false => RequestedAction::Rebalance(data_move_options(&args.moving, &args.replicas)),
+    let action = if args.cancel {
+        RequestedAction::CancelMoves
+    } else {
+        RequestedAction::Rebalance(data_move_options(&args.moving, &args.replicas))
     };
     let request = args.accept.request(action);
     apply_request(global, run, request.into(), &args.timings).await

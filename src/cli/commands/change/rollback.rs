@@ -24,7 +24,7 @@ pub struct RollbackArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd rollback`. Fails if nothing is known of an earlier state.
+/// Runs `sdtd rollback`. Fails if no previous state is recorded.
 pub(crate) async fn run_rollback_command(
     global: &GlobalArgs,
     args: &RollbackArgs,

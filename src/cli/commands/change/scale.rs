@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, FromArgMatches, value_parser};
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_inventory::edit::{EditError, list_names, set_list, set_scalar};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
@@ -58,7 +58,7 @@ struct RoleCounts(Vec<(String, u16)>);
 impl Args for RoleCounts {
     /// Adds a flag such as `--brokers N` for each scalable role, unless that name is taken.
     fn augment_args(cmd: clap::Command) -> clap::Command {
-        // Only `scale` itself needs the descriptors read.
+        // Deferred, so that other commands don't load the descriptors for these flags.
         cmd.defer(|cmd| {
             let catalog =
                 Catalog::load(&template_folders_of_command_line()).or_else(|_| Catalog::load(&[]));
@@ -125,7 +125,7 @@ fn template_folders_of_command_line() -> Vec<PathBuf> {
     folders
 }
 
-/// Lists the flags for numbers of members, each with the first `service.role` that defines it.
+/// Lists the member count flags, each with the first `service.role` that defines it.
 fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
     let mut flags: Vec<(String, String)> = Vec::new();
     for (service, folder) in catalog.iter() {
@@ -142,13 +142,13 @@ fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
 pub(crate) async fn run_scale_command(global: &GlobalArgs, args: &ScaleArgs) -> CommandResult {
     let counts = requested_counts(args)?;
     if !args.on.is_empty() {
-        let [(what, n)] = &counts[..] else {
+        let [(role, count)] = &counts[..] else {
             return Err(invalid_count_error(
                 "--on works with one role only: give the number for one role".to_owned(),
             )
             .into());
         };
-        return scale_onto_hosts(global, args, what, *n).await;
+        return scale_onto_hosts(global, args, role, *count).await;
     }
 
     let edit_inventory = |catalog: &Catalog, text: &str| set_counts(catalog, text, &counts);
@@ -233,11 +233,11 @@ fn set_counts(
     counts: &[(String, u16)],
 ) -> Result<String, CommandFailure> {
     let mut text = text.to_owned();
-    for (what, n) in counts {
-        let Some((service, key)) = find_count_key(catalog, what) else {
-            return Err(unknown_role_error(what));
+    for (role, count) in counts {
+        let Some((service, key)) = find_count_key(catalog, role) else {
+            return Err(unknown_role_error(role));
         };
-        text = set_count(&text, &service, &key, *n)?;
+        text = set_count(&text, &service, &key, *count)?;
     }
     Ok(text)
 }
@@ -286,8 +286,8 @@ fn set_count(text: &str, service: &str, key: &str, count: u16) -> Result<String,
     Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
-fn unknown_role_error(what: &str) -> CommandFailure {
-    let cause = format!("there is no role `{what}` with a number of members");
+fn unknown_role_error(flag_or_role: &str) -> CommandFailure {
+    let cause = format!("there is no role `{flag_or_role}` with a number of members");
     CommandFailure::from_cause(FailureKind::Usage, ErrorCode::UnknownInstance, cause)
 }
 
@@ -298,12 +298,13 @@ fn edit_by_hand_error(error: EditError) -> CommandFailure {
 }
 
 /// Returns the service and the inventory key of the role that a flag or `SERVICE.ROLE` means.
-fn find_count_key(catalog: &Catalog, what: &str) -> Option<(String, String)> {
+fn find_count_key(catalog: &Catalog, flag_or_role: &str) -> Option<(String, String)> {
     for (service, folder) in catalog.iter() {
         for (role, spec) in &folder.descriptor.roles {
             let flag = spec.scale.as_ref().map(|scale| scale.option.as_str());
-            let named = what == format!("{service}.{role}");
-            if let (true, CountRule::Key { name, .. }) = (named || flag == Some(what), &spec.count)
+            let named = flag_or_role == format!("{service}.{role}");
+            if (named || flag == Some(flag_or_role))
+                && let CountRule::Key { name, .. } = &spec.count
             {
                 return Some((service.to_string(), name.clone()));
             }
@@ -317,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_of_hosts_grows_only_where_there_is_no_choice() {
+    fn explicit_host_list_grows_only_to_all_hosts() {
         let text = "hosts: { a: x, b: x, c: x }\nservices: { s: { members: [b] } }\n";
         let scale_to = |count| set_count(text, "s", "members", count);
         assert_eq!(scale_to(1).unwrap(), text);
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_descriptors_name_can_be_scaled_by_flag_and_by_role() {
+    fn scalable_roles_resolve_by_flag_and_by_name() {
         let catalog = Catalog::load(&[]).unwrap();
         for (flag, role) in count_flags(&catalog) {
             assert_eq!(

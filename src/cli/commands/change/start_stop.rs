@@ -5,12 +5,12 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::future::join_all;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::HostConnection;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::HostName;
-use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_plan::InstanceSelection;
 use sdtd_run::apply::{RunOutcome, apply};
 use sdtd_run::prepare::{Request, RequestedAction};
 
@@ -82,7 +82,11 @@ async fn stop_and_power_off(global: &GlobalArgs, args: &StartStopArgs) -> Comman
     let run = begin_run(global, opened, "stop", UnreachablePolicy::OutOfReach).await?;
     // Later the run also connects to hosts that only the records name. Those stay on.
     let hosts: Vec<HostName> = run.session.fleet.hosts().keys().cloned().collect();
-    let names = Vec::from_iter(hosts.iter().map(HostName::as_str)).join(", ");
+    let names = hosts
+        .iter()
+        .map(HostName::as_str)
+        .collect::<Vec<_>>()
+        .join(", ");
     let cause = format!("after the stop, these hosts are switched off: {names}");
     let help = "sdtd can't switch them on again; you do that by their power";
     run.events
@@ -95,14 +99,14 @@ async fn stop_and_power_off(global: &GlobalArgs, args: &StartStopArgs) -> Comman
         return report_outcome(run, &request, outcome).await;
     };
 
-    // If everything was stopped already, nobody has been asked yet.
+    // If everything was stopped already, the user has not confirmed yet.
     if complete.report.is_none()
         && let Err(error) = ask_to_continue(global, &run).await
     {
         return Err(run.fail(error, UNCHANGED).await);
     }
 
-    // Only now the lock is free: it would still be on the disks at the next boot.
+    // Power off only after the lock is released, or it would still be on disk at the next boot.
     let failed = power_off(&run, &hosts).await;
     if !failed.is_empty() {
         let failure = CommandFailure::of_problems(FailureKind::Failed, failed);
@@ -126,15 +130,15 @@ async fn stop_and_power_off(global: &GlobalArgs, args: &StartStopArgs) -> Comman
     Ok(())
 }
 
-/// Returns a problem for each host that refuses.
+/// Schedules a poweroff on the named hosts. Returns a problem for each host where that fails.
 async fn power_off(run: &CommandRun, names: &[HostName]) -> Vec<Problem> {
-    // The delay lets every host answer first, also one that is reached through another.
+    // The delay lets every host respond first, including those behind a jump host.
     const SCRIPT: &str = "systemd-run --quiet --on-active=5 --timer-property=AccuracySec=1s \
                           systemctl poweroff 2>&1";
 
     let hosts = run.session.fleet.hosts();
     let wanted = hosts.iter().filter(|(host, _)| names.contains(host));
-    let asked = wanted.map(async |(host, remote)| {
+    let requests = wanted.map(async |(host, remote)| {
         let mut output = Vec::new();
         let mut add_line = |line: &str| output.push(line.to_owned());
         let within = Duration::from_secs(30);
@@ -150,7 +154,7 @@ async fn power_off(run: &CommandRun, names: &[HostName]) -> Vec<Problem> {
                 .with_help("run `sudo poweroff` there"),
         )
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// Runs `sdtd restart`.

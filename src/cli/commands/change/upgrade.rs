@@ -3,8 +3,7 @@
 
 use clap::{Args, ValueHint};
 
-use sdtd_inventory::edit::set_scalar;
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
@@ -15,7 +14,7 @@ use crate::cli::args::inventory::{InventoryArg, InventoryOption};
 use crate::cli::args::roll::RollArgs;
 use crate::cli::args::timings::TimingsArg;
 use crate::cli::context::change::{RequestedChange, apply_request};
-use crate::cli::context::inventory_edit::open_with_edit;
+use crate::cli::context::inventory_edit::{open_with_edit, set_setting};
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::CommandResult;
@@ -63,10 +62,11 @@ pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs)
     let (UpgradeRequest { service, upgrade }, inventory) = parse_request(args)?;
     let (opened, edit) = open_with_edit(global, &inventory, |catalog, text| match &upgrade {
         UpgradeAction::Version(version) => {
-            // A line in the inventory would keep the patch that runs.
+            // Resolve a release line such as 3.9 to its newest patch. Written into the inventory as
+            // it is, the line would keep the running patch.
             let folder = catalog.service_folder(&service);
             let newest = folder.and_then(|f| f.descriptor.newest_version_named(version));
-            set_version(text, service.as_str(), newest.unwrap_or(version))
+            set_setting(text, service.as_str(), "version", newest.unwrap_or(version))
         }
         UpgradeAction::Finalized => Ok(text.to_owned()),
     })?;
@@ -133,18 +133,6 @@ fn looks_like_version(arg: &str) -> bool {
     arg.chars().all(|c| c.is_ascii_digit() || c == '.')
 }
 
-fn set_version(text: &str, service: &str, version: &str) -> Result<String, CommandFailure> {
-    set_scalar(text, &["services", service, "version"], version).map_err(|error| {
-        let help = format!(
-            "write `services: {{ {service}: {{ version: {version} }} }}`; then run `sdtd deploy`"
-        );
-        CommandFailure::new(
-            FailureKind::Usage,
-            Problem::new(ErrorCode::InventoryNotEditable, error.to_string()).with_help(help),
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use clap::{CommandFactory as _, Parser as _};
@@ -171,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_or_the_end_of_a_change_is_asked_for_and_never_both() {
+    fn version_and_finalize_are_mutually_exclusive() {
         let file = || Some("my.yaml");
         let version = || Some("3.9".to_owned());
         assert_eq!(words("db 3.9").unwrap(), (version(), None));
@@ -187,12 +175,5 @@ mod tests {
         assert!(words("db 3.9 --finalize -i my.yaml").is_err());
         assert!(Cli::try_parse_from(["sdtd", "upgrade", "db"]).is_err());
         Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn the_version_is_written_where_there_is_none_yet() {
-        let text = "services: { db: { nodes: 3 } }\n";
-        let edited = set_version(text, "db", "3.9.1").unwrap();
-        assert_eq!(edited, "services: { db: { version: 3.9.1, nodes: 3 } }\n");
     }
 }

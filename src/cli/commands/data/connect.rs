@@ -1,4 +1,4 @@
-//! `sdtd connect`: brings the cluster's addresses to this machine, through SSH.
+//! `sdtd connect`: forwards local ports to the cluster's client addresses through SSH.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
@@ -11,12 +11,11 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::Cluster;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{ClientAddress, SCHEMA};
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::view::program_variables::Variables;
-use sdtd_plan::view::tunnels::{LocalProgram, Tunnel, local_environment, plan_tunnels};
+use sdtd_plan::{LocalProgram, Tunnel, Variables, local_environment, plan_tunnels};
 use sdtd_run::Observed;
 use sdtd_run::tunnels::OpenTunnels;
 
@@ -32,7 +31,8 @@ use crate::report::{address_lines, can_ask_secret, print_note, standard_output};
 
 use super::shell::template_failure;
 
-/// It ends the command if sdtd is killed, which safe Rust can't ask of Linux for a child process.
+/// `setpriv --pdeathsig` terminates the child command if sdtd is killed. Safe Rust can't set a
+/// child's parent-death signal.
 const SETPRIV: &str = "/usr/bin/setpriv";
 
 #[derive(Debug, Args)]
@@ -52,7 +52,7 @@ pub struct ConnectArgs {
 /// `Usage` for an unknown app or a cluster that is not deployed, `Unreachable`, or the command's
 /// own exit code.
 pub(crate) async fn run_connect_command(global: &GlobalArgs, args: &ConnectArgs) -> CommandResult {
-    let mut names = Vec::from_iter(args.app.clone());
+    let mut names: Vec<String> = args.app.iter().cloned().collect();
     let opened = open_inventory(global, &args.inventory.take_from(&mut names))?;
     let cluster = &opened.loaded.cluster;
     let state_folder = opened.dirs.cluster_state_folder(cluster.name.as_str());
@@ -81,7 +81,7 @@ pub(crate) async fn run_connect_command(global: &GlobalArgs, args: &ConnectArgs)
                 print_and_wait(global, &open.tunnels, &left_out).await
             } else {
                 let variables = program_variables(run, observed, &open.tunnels, program.as_ref())?;
-                // Ctrl-C is for the command, however often it is pressed.
+                // From here on, every Ctrl-C goes to the child command and none stops sdtd.
                 run.interrupts.abort();
                 run_local_command(&args.command, variables).await
             };
@@ -132,7 +132,7 @@ fn find_program(
     ))
 }
 
-/// Returns the tunnels, and the addresses that can't have one with the reasons.
+/// Opens the tunnels. Also returns the addresses that can't be forwarded, each with the reason.
 fn open_tunnels(
     run: &CommandRun,
     observed: &Observed,
@@ -145,7 +145,7 @@ fn open_tunnels(
         let cause = "no deployed service has an address for clients";
         return Err(usage_error(cause, "run `sdtd deploy` first").into());
     }
-    // The app listens on its own port here.
+    // The app runs locally and binds its own port, so that port gets no tunnel.
     if let Some(LocalProgram::App(name, own)) = program {
         let is_own = |tunnel: &Tunnel| own.get("PORT") == Some(&tunnel.local_port.to_string());
         plan.tunnels

@@ -5,15 +5,13 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::messaging::{ConsumerOptions, LogPosition, PartitionSelection};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_run::Observed;
-use sdtd_traffic::message_filter::MessageFilter;
-use sdtd_traffic::message_text::MessageFormat;
-use sdtd_traffic::quantities::{parse_duration, parse_position};
+use sdtd_traffic::{MessageFilter, MessageFormat, parse_duration, parse_position};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -23,10 +21,10 @@ use crate::cli::error::CommandResult;
 use crate::cli::output::output_error;
 use crate::report::{MessagePrinter, Output, PrinterOptions, print_note};
 
-/// The messages per second that `--follow` shows on a terminal.
-const TERMINAL_RATE: u64 = 200;
-/// The bytes of a value that are shown on a terminal.
-const TERMINAL_BYTES: usize = 2000;
+/// The maximum number of messages per second that `--follow` shows on a terminal.
+const TERMINAL_MAX_RATE: u64 = 200;
+/// On a terminal, message values are truncated to this many bytes.
+const TERMINAL_MAX_VALUE_BYTES: usize = 2000;
 
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
@@ -79,9 +77,9 @@ impl ConsumeArgs {
             count: self.count.map(u64::from),
             max_per_second: self
                 .max_rate
-                .or((is_limited && self.is_tailing()).then_some(TERMINAL_RATE)),
+                .or((is_limited && self.is_tailing()).then_some(TERMINAL_MAX_RATE)),
             max_value_bytes: if is_limited {
-                TERMINAL_BYTES
+                TERMINAL_MAX_VALUE_BYTES
             } else {
                 usize::MAX
             },
@@ -160,7 +158,7 @@ async fn print_messages(
     printer.finish().map_err(output_error)?;
     result?;
 
-    // Ctrl-C is the usual end of following.
+    // Ctrl-C is the normal way to end `--follow`, so it is no error there.
     if options.stop.is_requested() && !args.follow {
         let cause = "interrupted before the end of the topic";
         let problem = Problem::new(ErrorCode::Interrupted, cause);

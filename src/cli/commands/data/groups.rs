@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::messaging::{LogPosition, OffsetMetadata, TopicPartition};
 use sdtd_inventory::nearest::suggest_names;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_monitor::{ClusterSnapshot, Collector, GroupSnapshot, PartitionSnapshot};
-use sdtd_traffic::offset_reset::{ResetTarget, plan_offset_reset};
-use sdtd_traffic::quantities::parse_position;
+use sdtd_traffic::{ResetTarget, parse_position, plan_offset_reset};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -79,11 +78,11 @@ pub struct ResetArgs {
     dry_run: bool,
 }
 
-/// Runs `sdtd groups`. It names the brokers that do not answer.
+/// Runs `sdtd groups`. Brokers that do not respond are reported.
 ///
 /// # Errors
 /// When the group does not exist, has members and is to be changed, or a broker that is needed does
-/// not answer.
+/// not respond.
 pub(crate) async fn run_groups_command(
     global: &GlobalArgs,
     command: &GroupsCommand,
@@ -136,7 +135,7 @@ struct GroupsContext<'a> {
 }
 
 impl GroupsContext<'_> {
-    /// Prints what is known, and only then fails if the list may be incomplete.
+    /// Prints the groups that were found, then fails if the list may be incomplete.
     fn list_groups(&self) -> Result<(), CommandFailure> {
         let ClusterSnapshot {
             groups, missing, ..
@@ -155,7 +154,7 @@ impl GroupsContext<'_> {
         }
     }
 
-    /// Prints what is known, and only then fails if some lag is unknown.
+    /// Prints the group's details, then fails if the lag of some partition is unknown.
     async fn describe_group(
         mut self,
         name: &str,
@@ -214,7 +213,7 @@ impl GroupsContext<'_> {
             print_text(&cluster_tables::format_offset_changes(&changes))?;
         }
 
-        refuse_members(group)?;
+        ensure_no_members(group)?;
         if args.dry_run {
             return Ok(self.print_unless_json("This was a dry run: nothing was changed.")?);
         }
@@ -268,7 +267,7 @@ impl GroupsContext<'_> {
 
     async fn delete_group(&self, name: &str) -> CommandResult {
         let group = self.find_group(name)?;
-        refuse_members(group)?;
+        ensure_no_members(group)?;
         self.print_unless_json(&format!(
             "{}\n\nThis deletes the group with these offsets. The messages stay.",
             cluster_tables::format_group_details(group)
@@ -287,7 +286,7 @@ impl GroupsContext<'_> {
         Ok(())
     }
 
-    /// A group is called unknown only if all brokers have answered.
+    /// A group is reported as unknown only if all brokers have responded.
     fn find_group(&self, name: &str) -> Result<&GroupSnapshot, CommandFailure> {
         let groups = &self.snapshot.groups;
         if let Some(group) = groups.iter().find(|group| group.name == name) {
@@ -335,7 +334,7 @@ fn print_document(document: &serde_json::Value) -> Result<(), CommandFailure> {
         .map_err(output_error)
 }
 
-fn refuse_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {
+fn ensure_no_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     if group.members.is_empty() {
         return Ok(());
     }

@@ -4,15 +4,15 @@
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::Cluster;
 use sdtd_inventory::nearest::suggest_names;
 use sdtd_model::DesiredJob;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::JobName;
-use sdtd_plan_model::job_model::{JobAction, JobStart};
-use sdtd_run::observe::jobs::{observe_jobs, read_job_log};
+use sdtd_plan_model::{JobAction, JobStart};
+use sdtd_run::observe::{observe_jobs, read_job_log};
 use sdtd_run::prepare::{Request, RequestedAction};
 
 use crate::cli::args::global::GlobalArgs;
@@ -70,7 +70,7 @@ pub struct JobArg {
 /// Runs `sdtd jobs`.
 ///
 /// # Errors
-/// When the job is unknown, its engine does not answer, or the change fails.
+/// When the job is unknown, its engine does not respond, or the change fails.
 pub(crate) async fn run_jobs_command(global: &GlobalArgs, command: &JobsCommand) -> CommandResult {
     match command {
         JobsCommand::List(inventory) => print_jobs(global, inventory).await,
@@ -101,7 +101,7 @@ pub(crate) async fn run_jobs_command(global: &GlobalArgs, command: &JobsCommand)
     }
 }
 
-/// Prints what is known, and only then fails if an engine did not answer.
+/// Prints the jobs, then fails if an engine did not respond.
 async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandResult {
     with_reachable_hosts(global, inventory, "jobs", async |run, observed| {
         let engines = observe_jobs(&run.session, observed).await;

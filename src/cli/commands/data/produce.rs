@@ -1,4 +1,4 @@
-//! `sdtd produce`: writes lines or invented samples to a topic.
+//! `sdtd produce`: writes lines or generated sample messages to a topic.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -10,19 +10,18 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::json;
 use tokio::sync::mpsc;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{BatchCompression, ProducerOptions, QueuedMessage};
 use sdtd_model::StopSignal;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::LoginName;
 use sdtd_run::Observed;
-use sdtd_traffic::message_feeder::MessageFeeder;
-use sdtd_traffic::message_input::{LineSource, MessageInput, PartitionChoice};
-use sdtd_traffic::message_text::MessageFormat;
-use sdtd_traffic::quantities::{format_size, parse_duration};
-use sdtd_traffic::samples::SampleKind;
+use sdtd_traffic::{
+    LineSource, MessageFeeder, MessageFormat, MessageInput, PartitionChoice, SampleKind,
+    format_size, parse_duration,
+};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryOption;
@@ -81,7 +80,7 @@ pub struct ProduceArgs {
 }
 
 impl ProduceArgs {
-    /// Opens all files at once, so that a missing one fails before anything is sent.
+    /// Opens all files up front, so that a missing file fails before anything is sent.
     fn open_sources(&self) -> anyhow::Result<Vec<LineSource>> {
         let mut sources = Vec::new();
         for path in &self.file {
@@ -135,7 +134,7 @@ impl ProduceArgs {
     }
 
     /// Whether a person types the messages at a terminal.
-    fn is_typed(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         self.sample.is_none()
             && self.file.is_empty()
             && self.messages.is_empty()
@@ -173,7 +172,7 @@ pub(crate) async fn run_produce_command(global: &GlobalArgs, args: &ProduceArgs)
     .await
 }
 
-/// Fails if no message could be written, and else names the partitions that take none.
+/// Fails if no selected partition is writable; otherwise prints notes on the unwritable ones.
 fn check_writable(
     service: &MessageService,
     topic: &TopicInfo,
@@ -182,7 +181,7 @@ fn check_writable(
     let mut wanted = topic.clone();
     wanted
         .partitions
-        .retain(|one| partition.is_none_or(|index| one.index == index));
+        .retain(|info| partition.is_none_or(|index| info.index == index));
 
     let notes = BrokerHosts::of_service(&service.handle).blocked_partition_notes(&wanted);
     if count_blocked_partitions(&wanted) == wanted.partitions.len() {
@@ -215,8 +214,8 @@ async fn send_messages(
     let topic = service.handle.find_topic(name).await?;
     check_writable(&service, &topic, args.partition)?;
 
-    let is_typed = args.is_typed();
-    if is_typed {
+    let is_interactive = args.is_interactive();
+    if is_interactive {
         print_note("type one message per line; Ctrl-D ends");
     }
     let (sender, from_thread) = mpsc::channel(1);
@@ -240,7 +239,7 @@ async fn send_messages(
         timeout: args.timeout * global.patience,
         max_batch_bytes: topic.max_batch_bytes,
     };
-    let status = (!is_typed && !global.quiet).then(StatusLine::start);
+    let status = (!is_interactive && !global.quiet).then(StatusLine::start);
     let queue = forward_until_stop(from_thread, run.session.stop.clone());
     let mut count: usize = 0;
     let mut bytes: usize = 0;
@@ -267,13 +266,13 @@ async fn send_messages(
         return Err(problem.with_log(vec![note]).into());
     }
 
-    // After Ctrl-C nobody waits for the thread, which may be blocked on its input.
+    // After Ctrl-C, don't join the reader thread, which may be blocked on its input.
     if !run.session.stop.is_requested() {
         if let Err(problem) = reading.await.context("the input failed")? {
             let note = format!("{sent} sent before it, none after it");
             return Err(problem.with_log(vec![note]).into());
         }
-    } else if !args.is_endless() && !is_typed {
+    } else if !args.is_endless() && !is_interactive {
         let cause = format!("interrupted after the first {sent}");
         let problem = Problem::new(ErrorCode::Interrupted, cause);
         return Err(CommandFailure::new(FailureKind::Interrupted, problem).into());

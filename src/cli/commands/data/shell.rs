@@ -12,16 +12,16 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, interval, sleep_until};
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::{Catalog, RenderError, ShellSpec};
 use sdtd_host::{
     HostError, RemoteHost, RunningCommand, ShellControl, ShellRequest, WindowSize, host_problem,
 };
 use sdtd_inventory::Cluster;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, JobName, ServiceName};
-use sdtd_plan::view::shell_script::{ShellCommand, host_shell_script, service_shell_script};
+use sdtd_plan::{ShellCommand, host_shell_script, service_shell_script};
 use sdtd_plan_model::InstanceView;
 use sdtd_run::Observed;
 
@@ -125,7 +125,7 @@ pub(crate) async fn run_shell_command(global: &GlobalArgs, args: &ShellArgs) -> 
     .await
 }
 
-/// A service or an app comes before a job of the same name, and a job before a host.
+/// Resolves a name. A service or app takes precedence over a job, and a job over a host.
 fn find_target(cluster: &Cluster, catalog: &Catalog, name: &str) -> Result<Target, CommandFailure> {
     let find_host = |name: &str| {
         cluster
@@ -299,8 +299,8 @@ async fn run_session(
     let raw_mode = request.window.map(|_| RawMode::enter()).transpose();
     let raw_mode = raw_mode.context("the terminal can't be used")?;
     let ended = tokio::select! {
-        ended = pass_streams(streams, command) => ended,
-        ended = pass_signals(&mut control) => ended,
+        ended = forward_streams(streams, command) => ended,
+        ended = forward_signals(&mut control) => ended,
     };
     drop(raw_mode);
     control.close().await;
@@ -308,7 +308,10 @@ async fn run_session(
 }
 
 /// Copies the streams until the command has ended, and returns its exit code.
-async fn pass_streams(streams: StandardStreams, command: RunningCommand) -> Result<u8, HostError> {
+async fn forward_streams(
+    streams: StandardStreams,
+    command: RunningCommand,
+) -> Result<u8, HostError> {
     let RunningCommand {
         stdin,
         stdout,
@@ -316,7 +319,7 @@ async fn pass_streams(streams: StandardStreams, command: RunningCommand) -> Resu
         end,
     } = command;
     let input = async {
-        // The command need not read all of its input. Dropping the stream is its end of file.
+        // The command need not read all of its input. Dropping its stdin sends EOF.
         if let Err(error) = copy_stream(streams.input, stdin).await {
             debug!(%error, "the input of the shell was cut off");
         }
@@ -359,7 +362,7 @@ async fn copy_stream(
 }
 
 /// Forwards signals and window sizes. Returns only if the command ignores a request to terminate.
-async fn pass_signals(control: &mut ShellControl) -> Result<u8, HostError> {
+async fn forward_signals(control: &mut ShellControl) -> Result<u8, HostError> {
     let listen = |kind| signal(kind).map_err(|error| HostError::Lost(error.to_string()));
     let mut interrupts = listen(SignalKind::interrupt())?;
     let mut resizes = listen(SignalKind::window_change())?;

@@ -4,8 +4,8 @@ use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
+use crate::failure::CommandFailure;
 use sdtd_host::PersistentConnections;
-use sdtd_model::error::CommandFailure;
 use sdtd_run::fleet::ssh_options;
 
 use crate::cli::args::global::GlobalArgs;

@@ -1,10 +1,10 @@
-//! `sdtd exec`: runs a command as root on many hosts at once.
+//! `sdtd exec`: runs a command as root on many hosts concurrently.
 
 use std::time::Duration;
 
 use clap::Args;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 use sdtd_run::apply::shell_line;

@@ -2,8 +2,8 @@
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::nearest::did_you_mean;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::{ErrorCode, UnknownErrorCode};
 use sdtd_model::event::Problem;
 
@@ -30,7 +30,7 @@ pub fn run_explain_command(global: &GlobalArgs, args: &ExplainArgs) -> Result<()
         .map_err(output_error)
 }
 
-/// Parses an error code. For an unknown one, the error suggests the most similar code.
+/// Parses an error code. For an unknown code, the error suggests the most similar code.
 fn find_code(text: &str) -> Result<ErrorCode, CommandFailure> {
     text.parse().map_err(|error: UnknownErrorCode| {
         let codes = ErrorCode::ALL.iter().map(|code| code.as_str());

@@ -3,9 +3,9 @@
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
 use sdtd_inventory::host_replacement::replace_host;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
@@ -118,11 +118,11 @@ fn is_role_hosts_key(catalog: &Catalog, service: &str, key: &str) -> bool {
     roles.any(|role| role.count.inventory_key() == Some(key))
 }
 
-/// `more` is appended to the error's help.
+/// `help_suffix` is appended to the error's help.
 fn check_host_exists(
     opened: &OpenedInventory,
     host: &HostName,
-    more: &str,
+    help_suffix: &str,
 ) -> Result<(), CommandFailure> {
     let hosts = &opened.loaded.cluster.hosts;
     if hosts.contains_key(host) {
@@ -130,7 +130,7 @@ fn check_host_exists(
     }
     let names: Vec<&str> = hosts.keys().map(HostName::as_str).collect();
     let cause = format!("there is no host `{host}` in the inventory");
-    let help = format!("`hosts:` has {}{more}", names.join(", "));
+    let help = format!("`hosts:` has {}{help_suffix}", names.join(", "));
     Err(CommandFailure::new(
         FailureKind::Usage,
         Problem::new(ErrorCode::UnknownHost, cause).with_help(help),

@@ -33,7 +33,7 @@ pub struct SupportArgs {
 /// Runs `sdtd support`.
 ///
 /// # Errors
-/// When the inventory is wrong or the file can't be written. A host out of reach is only named.
+/// When the inventory is wrong or the file can't be written. Unreachable hosts are only reported.
 pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs) -> CommandResult {
     let opened = open_inventory(global, &args.inventory)?;
     let env = std::env::vars().collect();
@@ -85,8 +85,8 @@ fn print_result(
     if global.json {
         return out.write_json(&serde_json::json!({ "v": SCHEMA, "file": file, "missed": missed }));
     }
-    for one in missed {
-        out.write_check(StatusMark::Warning, "missing:", 0, one)?;
+    for item in missed {
+        out.write_check(StatusMark::Warning, "missing:", 0, item)?;
     }
     let note = "secrets are masked; still check the file before you share it";
     out.write_check(StatusMark::Done, &file.display().to_string(), 0, note)

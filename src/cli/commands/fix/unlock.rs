@@ -1,13 +1,12 @@
-//! `sdtd unlock`: takes the cluster's lock away from a run that is dead.
+//! `sdtd unlock`: breaks the cluster lock that a dead run has left behind.
 
 use std::collections::BTreeMap;
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::lock::{LockOwner, LockRequest, LockResponse, ask_all_hosts};
-use sdtd_host::step_script::HostStatePaths;
-use sdtd_host::{HostError, host_problems};
-use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_host::{HostError, HostStatePaths, host_problems};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::HostName;
@@ -23,7 +22,7 @@ use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::{CommandError, CommandResult};
 
 /// A host with its response to a lock request, or the reason why it gave none.
-type HostLockAnswer = (HostName, Result<LockResponse, HostError>);
+type HostLockResponse = (HostName, Result<LockResponse, HostError>);
 
 #[derive(Debug, Args)]
 pub struct UnlockArgs {
@@ -48,7 +47,8 @@ pub(crate) async fn run_unlock_command(global: &GlobalArgs, args: &UnlockArgs) -
     }
 }
 
-/// Returns the headline. Refuses if another run has taken the lock while the user was asked.
+/// Breaks the lock after confirmation, and returns the summary's headline. Fails if another run
+/// acquired the lock while the prompt was open.
 async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static str, CommandError> {
     let missing = run.session.fleet.missing();
     let unreachable = report_unreachable_hosts(&run.events, missing);
@@ -56,10 +56,10 @@ async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static s
         return Err(unreachable.into());
     }
 
-    let answers = query_lock_owners(run).await;
+    let responses = query_lock_owners(run).await;
     let mut held_count = 0;
-    for (host, answer) in &answers {
-        let owner = match answer {
+    for (host, response) in &responses {
+        let owner = match response {
             Ok(LockResponse::Held(Some(owner), age)) => owner.describe(*age),
             Ok(LockResponse::HeldByUnknown(age)) => {
                 format!("a run whose name can't be read, last renewed {age} s ago")
@@ -73,54 +73,60 @@ async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static s
     }
 
     if held_count == 0 {
-        check_answers(answers)?;
+        ensure_all_responded(responses)?;
         return Ok("the cluster is not locked");
     }
 
     ask_to_continue(global, run).await?;
     let mut current = query_lock_owners(run).await;
-    refuse_new_owner(&answers, &current)?;
+    ensure_no_new_owner(&responses, &current)?;
 
-    // A host that did not answer may have a new owner: it keeps its lock, and is reported.
-    current.retain(|(_, answer)| answer.is_err());
-    let mut places = places_of_connected_hosts(run);
+    // A host that did not respond may have a new owner: it keeps its lock, and is reported.
+    current.retain(|(_, response)| response.is_err());
+    let mut state_paths = state_paths_of_connected_hosts(run);
     for (host, _) in &current {
-        places.remove(host);
+        state_paths.remove(host);
     }
-    let broken = ask_all_hosts(&run.session.fleet.hosts(), &places, &LockRequest::Break).await;
+    let broken = ask_all_hosts(
+        &run.session.fleet.hosts(),
+        &state_paths,
+        &LockRequest::Break,
+    )
+    .await;
     current.extend(broken);
-    check_answers(current)?;
+    ensure_all_responded(current)?;
     Ok("unlocked")
 }
 
-/// A host that is off is left out. Nobody renews its lock, so the next run takes that over.
-fn places_of_connected_hosts(run: &CommandRun) -> BTreeMap<HostName, HostStatePaths> {
-    let mut places = host_state_paths(&run.session.inventory);
+/// Returns the state paths of the connected hosts. An unreachable host is left out: its lock is
+/// not renewed, so the next run takes the lock over.
+fn state_paths_of_connected_hosts(run: &CommandRun) -> BTreeMap<HostName, HostStatePaths> {
+    let mut state_paths = host_state_paths(&run.session.inventory);
     for (host, _) in run.session.fleet.missing() {
-        places.remove(host);
+        state_paths.remove(host);
     }
-    places
+    state_paths
 }
 
 /// Asks all hosts who holds the cluster's lock, without changing it.
-async fn query_lock_owners(run: &CommandRun) -> Vec<HostLockAnswer> {
-    let places = places_of_connected_hosts(run);
+async fn query_lock_owners(run: &CommandRun) -> Vec<HostLockResponse> {
+    let state_paths = state_paths_of_connected_hosts(run);
     // A renewal for an owner that does not exist names the holder, without taking the lock.
     let request = LockRequest::Renew(LockOwner {
         pid: 0,
         since: 0,
         ..LockOwner::current_process("nobody")
     });
-    ask_all_hosts(&run.session.fleet.hosts(), &places, &request).await
+    ask_all_hosts(&run.session.fleet.hosts(), &state_paths, &request).await
 }
 
 /// Fails if a host now names an owner of the lock that was not shown to the user.
-fn refuse_new_owner(
-    shown: &[HostLockAnswer],
-    current: &[HostLockAnswer],
+fn ensure_no_new_owner(
+    shown: &[HostLockResponse],
+    current: &[HostLockResponse],
 ) -> Result<(), CommandFailure> {
-    for (host, answer) in current {
-        let Ok(LockResponse::Held(Some(owner), age)) = answer else {
+    for (host, response) in current {
+        let Ok(LockResponse::Held(Some(owner), age)) = response else {
             continue;
         };
         let was_shown = shown.iter().any(|(_, earlier)| match earlier {
@@ -140,11 +146,11 @@ fn refuse_new_owner(
     Ok(())
 }
 
-/// Fails if hosts did not answer a lock request: they may still be locked.
-fn check_answers(answers: Vec<HostLockAnswer>) -> Result<(), CommandFailure> {
-    let failed = answers
+/// Fails if hosts did not respond to a lock request: they may still be locked.
+fn ensure_all_responded(responses: Vec<HostLockResponse>) -> Result<(), CommandFailure> {
+    let failed = responses
         .into_iter()
-        .filter_map(|(host, answer)| Some((host, answer.err()?)));
+        .filter_map(|(host, response)| Some((host, response.err()?)));
     let problems = host_problems(&failed.collect::<Vec<_>>());
     CommandFailure::if_any(FailureKind::Unreachable, problems)
 }
@@ -154,13 +160,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_that_does_not_answer_may_still_be_locked() {
+    fn unreachable_host_fails_the_unlock() {
         let host = |name: &str| name.parse::<HostName>().unwrap();
-        let mut answers = vec![(host("a"), Ok(LockResponse::Yes))];
-        assert!(check_answers(answers.clone()).is_ok());
+        let mut responses = vec![(host("a"), Ok(LockResponse::Yes))];
+        assert!(ensure_all_responded(responses.clone()).is_ok());
         let error = HostError::Unreachable("no route".to_owned());
-        answers.push((host("b"), Err(error)));
-        let failure = check_answers(answers).unwrap_err();
+        responses.push((host("b"), Err(error)));
+        let failure = ensure_all_responded(responses).unwrap_err();
         assert_eq!(failure.kind, FailureKind::Unreachable);
         assert!(failure.to_string().contains("b: "), "{failure}");
     }

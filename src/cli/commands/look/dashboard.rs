@@ -9,19 +9,16 @@ use clap::{Args, ValueEnum};
 use tokio::net::TcpListener;
 use tracing::debug;
 
-use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
+use sdtd_drill::{DrillSpec, FaultSpec};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_monitor::prometheus::{format_alerting_rules, format_grafana_dashboard};
-use sdtd_plan::check::exposure::current_exposures;
-use sdtd_plan::check::memory_budget::planned_memory_budgets;
-use sdtd_plan::view::cluster_description::find_topic_service;
-use sdtd_plan::view::diagram::Diagram;
+use sdtd_monitor::{format_alerting_rules, format_grafana_dashboard};
+use sdtd_plan::{Diagram, current_exposures, find_topic_service, planned_memory_budgets};
 use sdtd_run::fleet::Fleet;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::{RunConfig, Session};
-use sdtd_traffic::quantities::parse_duration;
+use sdtd_traffic::parse_duration;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -41,10 +38,10 @@ use crate::report::{hide_secrets, print_note, standard_output};
 
 /// The variable, in the secrets or in the environment, that has the dashboard's password.
 const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
-/// The fewest characters of that password.
-pub(crate) const SHORTEST_PASSWORD: usize = 12;
-/// How long pages wait for the first samples: a frozen instance answers no probe.
-pub(crate) const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
+/// The minimum length of the dashboard's password, in characters.
+pub(crate) const MIN_PASSWORD_LENGTH: usize = 12;
+/// How long pages wait for the first samples: a frozen instance never responds to its probe.
+pub(crate) const FIRST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub struct DashboardArgs {
@@ -169,8 +166,8 @@ fn find_password(
     let cause = match stored.or_else(|| std::env::var(PASSWORD_VARIABLE).ok()) {
         None if listen_address.is_loopback() => return Ok(None),
         None => "other machines could reach the dashboard, and it has no password".to_owned(),
-        Some(password) if password.chars().count() < SHORTEST_PASSWORD => {
-            format!("the dashboard's password has fewer than {SHORTEST_PASSWORD} characters")
+        Some(password) if password.chars().count() < MIN_PASSWORD_LENGTH => {
+            format!("the dashboard's password has fewer than {MIN_PASSWORD_LENGTH} characters")
         }
         Some(password) => {
             hide_secrets(vec![password.clone()]);
@@ -193,12 +190,13 @@ fn print_link(
     guard: &AccessGuard,
     listener: &TcpListener,
 ) -> Result<(), CommandFailure> {
-    let (url, login) = match guard.uses_login_link() {
-        true => (guard.login_link(), "The link works once."),
-        false => (
+    let (url, login) = if guard.uses_login_link() {
+        (guard.login_link(), "The link works once.")
+    } else {
+        (
             format!("http://{}/", listener.local_addr().map_err(output_error)?),
             "Log in with any name and the password.",
-        ),
+        )
     };
     if global.json {
         let event = serde_json::json!({ "v": SCHEMA, "event": "listening", "url": url });
@@ -221,7 +219,7 @@ async fn stay_connected(
     let mut saved_at = modification_time(&path);
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
     let connection = open_connection(&run).await;
-    if tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot())
+    if tokio::time::timeout(FIRST_SAMPLES_TIMEOUT, connection.collector.first_snapshot())
         .await
         .is_err()
     {
@@ -260,7 +258,7 @@ async fn wait_until_saved(path: &Path, earlier: Option<SystemTime>) {
     }
 }
 
-/// Replaces the run's session by one for an inventory that was read again.
+/// Replaces the run's session with a new session for the reloaded inventory.
 async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
     let connector = run.session.fleet.connector().clone();
     let hosts = opened.loaded.cluster.hosts.values().cloned().collect();

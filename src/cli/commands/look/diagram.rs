@@ -2,8 +2,8 @@
 
 use clap::{Args, ValueEnum};
 
-use sdtd_model::error::CommandFailure;
-use sdtd_plan::view::diagram::Diagram;
+use crate::failure::CommandFailure;
+use sdtd_plan::Diagram;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;

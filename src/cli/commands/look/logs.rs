@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use clap::Args;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
-use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_monitor::{READ_FACTOR, log_choice_script, log_tail_script};
+use sdtd_plan::InstanceSelection;
 use sdtd_plan_model::{ClusterView, InstanceView};
-use sdtd_run::exec::log_excerpt::compile_patterns;
+use sdtd_run::exec::compile_patterns;
 use sdtd_run::observe::observe_reachable;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::run::begin_unlogged_run;
 use crate::cli::context::scripts::{
-    ALIVE, LineFilter, ScriptJob, end_interrupted_run, finish_run, run_scripts,
+    KEEP_ALIVE_LINE, LineFilter, ScriptJob, end_interrupted_run, finish_run, run_scripts,
 };
 use crate::cli::context::unreachable::fail_if_hosts_are_missing;
 use crate::cli::error::CommandResult;
@@ -37,8 +37,8 @@ pub struct LogsArgs {
     #[arg(short = 'n', long, default_value_t = 20, value_name = "N")]
     lines: usize,
 }
-/// The longest that a log is followed.
-const LONGEST_FOLLOWING: Duration = Duration::from_secs(24 * 60 * 60);
+/// The timeout of the remote script with `--follow`.
+const MAX_FOLLOW_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 const TAIL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs `sdtd logs`.
@@ -66,7 +66,7 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
 
     let ended = match run_scripts(global, &run, jobs).await? {
         Some(ended) => ended,
-        // Ctrl-C is the usual end of following.
+        // Ctrl-C is the normal way to end `--follow`, so it is no error there.
         None if args.follow => Vec::new(),
         None => return Err(end_interrupted_run(run).await.into()),
     };
@@ -92,7 +92,7 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     let choose_log = log_choice_script(member);
     let script = if args.follow {
         format!(
-            "{choose_log}\n(while echo {ALIVE}; do sleep 10; done) & alive=$!\n\
+            "{choose_log}\n(while echo {KEEP_ALIVE_LINE}; do sleep 10; done) & alive=$!\n\
              if [ -e {log} ]; then read_log {log} -n {n} -F --pid=$alive </dev/null 2>/dev/null\n\
              else journalctl --no-pager -q -o cat -n {n} -f -u {unit} </dev/null 2>&1 & of=$!\n\
              while kill -0 $alive 2>/dev/null; do sleep 1; done; kill $of; fi"
@@ -106,7 +106,7 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
         host: member.id.host.clone(),
         script,
         within: if args.follow {
-            LONGEST_FOLLOWING
+            MAX_FOLLOW_DURATION
         } else {
             TAIL_TIMEOUT
         },

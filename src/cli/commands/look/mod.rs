@@ -1,4 +1,4 @@
-//! The commands that look at a running cluster.
+//! The commands that inspect a running cluster.
 
 pub mod dashboard;
 pub mod diagram;

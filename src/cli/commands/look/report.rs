@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 
-use sdtd_drill::history::PastDrill;
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
+use sdtd_drill::PastDrill;
 use sdtd_model::event::SCHEMA;
-use sdtd_plan::view::diagram::Diagram;
+use sdtd_plan::Diagram;
 use sdtd_run::observe::observe_reachable;
-use sdtd_traffic::bench::BenchResult;
-use sdtd_traffic::quantities::now_ms;
+use sdtd_traffic::{BenchResult, now_ms};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -73,9 +72,10 @@ pub(crate) async fn run_report_command(global: &GlobalArgs, args: &ReportArgs) -
         .with_context(|| format!("can't write {}", file.display()))
         .map_err(CommandFailure::from)?;
 
-    let written = match global.json {
-        true => out.write_json(&serde_json::json!({ "v": SCHEMA, "file": file })),
-        false => out.write_line(&format!("Wrote {}.", file.display())),
+    let written = if global.json {
+        out.write_json(&serde_json::json!({ "v": SCHEMA, "file": file }))
+    } else {
+        out.write_line(&format!("Wrote {}.", file.display()))
     };
     Ok(written.map_err(output_error)?)
 }

@@ -15,14 +15,14 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::debug;
 
+use crate::failure::CommandFailure;
 use sdtd_driver::messaging::MessageClient;
 use sdtd_host::{CommandChannel, DirectNetwork, LocalMachine, RemoteHost, ShellHost};
-use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_monitor::Collector;
-use sdtd_plan::view::cluster_description::ClusterDescription;
+use sdtd_plan::ClusterDescription;
 use sdtd_run::verify::Prober;
 use sdtd_security::{ClientIdentity, Credentials, IssuedCertificate};
 
@@ -35,7 +35,7 @@ use crate::dashboard::{
 use crate::report::notification::AlertSender;
 use crate::report::{hide_secrets, print_note};
 
-use super::dashboard::{FIRST_SAMPLES_WITHIN, SHORTEST_PASSWORD};
+use super::dashboard::{FIRST_SAMPLES_TIMEOUT, MIN_PASSWORD_LENGTH};
 
 #[derive(Debug, Args)]
 pub struct ServeDashboardArgs {
@@ -48,16 +48,16 @@ pub struct ServeDashboardArgs {
 struct HostedSettings {
     instance: InstanceId,
     listen: SocketAddr,
-    /// The host names under which it is reached, besides those of the cluster and its hosts.
+    /// Host names that the dashboard accepts in addition to the cluster's and its hosts' names.
     names: Vec<String>,
     password: String,
     peer_token: String,
     shows_messages: bool,
-    /// The address to which alerts are posted; empty for none.
+    /// The URL to which alerts are posted; empty for none.
     webhook: String,
-    /// The seconds that replace the delays of all alerts; 0 leaves them.
+    /// Overrides the delay of every alert, in seconds; 0 keeps each alert's default.
     alert_after_s: u64,
-    /// The file in which it remembers the alerts that were sent.
+    /// The file in which the dashboard records the alerts that were sent.
     messages_file: PathBuf,
     /// The file with the [`ClusterDescription`].
     description_file: PathBuf,
@@ -65,7 +65,7 @@ struct HostedSettings {
     key_file: PathBuf,
 }
 
-/// Runs `sdtd serve-dashboard` until it is killed. SIGHUP reads the cluster's files again.
+/// Runs `sdtd serve-dashboard` until it is killed. SIGHUP reloads the cluster's files.
 ///
 /// # Errors
 /// When a file can't be read, a setting is invalid, or the address is taken.
@@ -110,8 +110,8 @@ pub(crate) async fn run_serve_dashboard_command(
 
     let reload_forever = async {
         while reloads.recv().await.is_some() {
-            // A failure ends the process: a deploy notices that, but not a page that shows the
-            // previous cluster.
+            // A failed reload ends the process. A deploy detects that, whereas it would not detect
+            // a dashboard that keeps serving the stale cluster description.
             let connection = open_connection(&settings).await?;
             // The previous connection serves until the new one knows its rates, so that the charts
             // have no gap.
@@ -126,9 +126,9 @@ pub(crate) async fn run_serve_dashboard_command(
     }
 }
 
-/// Also makes the dashboard accept requests for the names of the cluster and its hosts.
+/// Swaps in a new connection, and allows the cluster's and its hosts' names in the `Host` header.
 fn replace_connection_and_names(dashboard: &Dashboard, connection: ClusterConnection) {
-    // The load balancer's checks name the cluster.
+    // The load balancer's health checks send the cluster's name as the host name.
     let mut names = vec![connection.diagram.title.clone()];
     for host in &connection.diagram.hosts {
         names.extend([host.name.clone(), host.address.clone()]);
@@ -148,9 +148,9 @@ fn read_json_file<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
 }
 
 fn build_access_options(settings: &HostedSettings) -> Result<AccessOptions, Problem> {
-    if settings.password.chars().count() < SHORTEST_PASSWORD {
+    if settings.password.chars().count() < MIN_PASSWORD_LENGTH {
         let cause =
-            format!("the dashboard's password has fewer than {SHORTEST_PASSWORD} characters");
+            format!("the dashboard's password has fewer than {MIN_PASSWORD_LENGTH} characters");
         return Err(Problem::new(ErrorCode::DashboardNeedsPassword, cause)
             .with_help("change or remove `password:` in the inventory"));
     }
@@ -184,7 +184,7 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
     collector.watch_statuses(&prober);
     let client = watch_topic_service(&mut collector, &description, &prober);
     let peers = PeerDashboards::start_polling(&prober, own_instance, &settings.peer_token);
-    if tokio::time::timeout(FIRST_SAMPLES_WITHIN, collector.first_snapshot())
+    if tokio::time::timeout(FIRST_SAMPLES_TIMEOUT, collector.first_snapshot())
         .await
         .is_err()
     {
@@ -244,9 +244,10 @@ fn create_prober(
 
     let mut hosts = BTreeMap::new();
     for host in &description.hosts {
-        let channel = match host.name == *own_host {
-            true => CommandChannel::Local(LocalMachine),
-            false => CommandChannel::PortsOnly(DirectNetwork::default()),
+        let channel = if host.name == *own_host {
+            CommandChannel::Local(LocalMachine)
+        } else {
+            CommandChannel::PortsOnly(DirectNetwork::default())
         };
         hosts.insert(
             host.name.clone(),

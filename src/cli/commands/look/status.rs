@@ -8,31 +8,24 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 use tracing::debug;
 
+use crate::failure::FailureKind;
 use sdtd_facts::UnitFact;
-use sdtd_host::HostError;
-use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{HostError, HostStatePaths};
 use sdtd_inventory::Host;
-use sdtd_model::error::FailureKind;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version, join_first};
-use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::alerts::Alert;
-use sdtd_monitor::examine_boards;
-use sdtd_plan::planner::damaged_file_notes;
-use sdtd_plan::records::removed_services::removed_service_notes;
-use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
-use sdtd_plan::transitions::relocation::pending_addresses_note;
-use sdtd_plan::transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
-use sdtd_plan::transitions::{migrations, versions};
+use sdtd_monitor::{Alert, AlertKind, examine_boards};
+use sdtd_plan::{
+    NewerVersion, damaged_file_notes, find_unfinished_restores, newer_versions,
+    pending_addresses_note, recorded_finalization_notes, recorded_migration_notes,
+    removed_service_notes, support_warnings,
+};
 use sdtd_plan_model::InstanceView;
-use sdtd_run::exec::log_excerpt::is_error_line;
+use sdtd_run::exec::is_error_line;
 use sdtd_run::fleet::{ConnectResult, host_state_paths};
-use sdtd_run::observe::connectors::observe_connectors;
-use sdtd_run::observe::jobs::observe_jobs;
-use sdtd_run::observe::observe_reachable;
-use sdtd_run::observe::security::security_notes;
+use sdtd_run::observe::{observe_connectors, observe_jobs, observe_reachable, security_notes};
 use sdtd_run::verify::{InstanceStatus, Prober, client_address, repair_advice};
 use sdtd_run::{Observed, Session};
 
@@ -65,16 +58,16 @@ pub struct StatusArgs {
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long the brokers of an unhealthy cluster may take to list their topics.
-const TOPICS_WITHIN: Duration = Duration::from_secs(3);
+const LIST_TOPICS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the brokers may take for two samples of their groups.
-const GROUPS_WITHIN: Duration = Duration::from_secs(10);
-/// The state of an instance that systemd has to start again and again.
+const SAMPLE_GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
+/// The state of an instance in a crash loop, which systemd keeps restarting.
 const CRASHING: &str = "crashing";
-/// How many lines of its log are shown for an instance that has failed, and how old they may be.
+/// The maximum number and age of the log lines that are shown for a failed instance.
 const MAX_LOG_LINES: usize = 4;
 const MAX_LOG_AGE: Duration = Duration::from_secs(180);
-/// How many notes on partitions are shown; `sdtd topics list` has all topics.
-const MOST_BLOCKED_NOTES: usize = 10;
+/// The maximum number of notes on unwritable partitions; `sdtd topics list` has all topics.
+const MAX_BLOCKED_PARTITION_NOTES: usize = 10;
 
 /// An instance, as a row of the table or in JSON.
 #[derive(Debug, Clone, Serialize)]
@@ -90,11 +83,11 @@ struct InstanceRow {
     ports: indexmap::IndexMap<String, u16>,
     healthy: bool,
     health: String,
-    /// Whether its host is no longer in the inventory.
+    /// Whether the instance's host is no longer in the inventory.
     leaving: bool,
     #[serde(skip)]
-    has_answering_host: bool,
-    /// Why it keeps crashing or is not healthy, and what repairs it.
+    is_host_reachable: bool,
+    /// Why the instance is crashing or unhealthy, and how to repair it.
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<Problem>,
 }
@@ -105,9 +98,9 @@ struct StatusDocument<'a> {
     v: u32,
     cluster: String,
     healthy: bool,
-    /// What matters most, for people.
+    /// A human-readable sentence with the most important findings.
     summary: String,
-    /// Notes on partitions that take no writes.
+    /// Notes on partitions that reject writes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     blocked: Vec<Problem>,
     /// Notes on power cuts, and on power, heat, disks and clocks of hosts.
@@ -125,7 +118,7 @@ struct StatusDocument<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     connectors: Vec<ConnectorRow>,
     unreachable: Vec<String>,
-    /// The problems of hosts that answer, but refuse the login or sudo.
+    /// The problems of hosts that are reachable, but reject SSH authentication or sudo.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     refused: Vec<Problem>,
     /// Notes on hosts that the inventory no longer lists.
@@ -142,7 +135,7 @@ struct StatusDocument<'a> {
     /// Warnings of versions that are untested or at their end of life.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     versions: Vec<Problem>,
-    /// Newer versions that this sdtd has, with the commands that lead there.
+    /// Newer versions in this sdtd's catalog, with the commands that upgrade to them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     newer: Vec<NewerVersion>,
 }
@@ -156,7 +149,7 @@ struct StatusDocument<'a> {
 pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -> CommandResult {
     let mut brief = global.without_stragglers();
     if args.watch {
-        // A host that comes back must not cause a question about its key between two screens.
+        // A host that comes back must not trigger a host key prompt between two refreshes.
         brief = brief.without_questions();
     }
     let mut run = begin_unlogged_run(&brief, &args.inventory, "status").await?;
@@ -209,11 +202,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
 
     let leaving = observed.removed_host_notes(&run.session.planned_placement(&observed));
     let input = run.session.plan_input(&observed);
-    let mut unfinished = versions::recorded_finalization_notes(input);
-    unfinished.extend(migrations::recorded_migration_notes(input));
+    let mut unfinished = recorded_finalization_notes(input);
+    unfinished.extend(recorded_migration_notes(input));
     if let Some(note) = pending_addresses_note(input) {
         unfinished.push(note);
-        // Those are the instances themselves, whose certificates have the old addresses.
+        // The refused clients are the instances themselves: their certificates have old addresses.
         security.retain(|note| note.code != Some(ErrorCode::ClientRefused));
     }
     let restores = find_unfinished_restores(input);
@@ -232,9 +225,10 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         && rows.iter().all(|row| row.healthy || row.leaving)
         && jobs.iter().all(|job| job.healthy)
         && connectors.iter().all(|connector| connector.healthy);
-    let blocked = match healthy {
-        true => BlockedPartitions::default(),
-        false => find_blocked_partitions(run, &observed).await,
+    let blocked = if healthy {
+        BlockedPartitions::default()
+    } else {
+        find_blocked_partitions(run, &observed).await
     };
     let sentence = summarize(
         &observed,
@@ -314,11 +308,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             .iter()
             .map(ToString::to_string)
             .collect();
-        // They would distract from what is wrong, and no upgrade begins before that is mended.
+        // Upgrade hints would distract from the faults, and an upgrade needs a healthy cluster.
         if healthy {
             out.write_lines(&newer).map_err(output_error)?;
         }
-        if let Some(advice) = dead_card_advice(&observed) {
+        if let Some(advice) = dead_host_advice(&observed) {
             out.write_wrapped(&advice).map_err(output_error)?;
         }
     }
@@ -328,8 +322,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     if healthy { Ok(()) } else { Err(unwell) }
 }
 
-/// Names the way on if a minority of a deployed cluster's hosts does not answer.
-fn dead_card_advice(observed: &Observed) -> Option<String> {
+/// Suggests `sdtd replace` if a minority of a deployed cluster's hosts is unreachable.
+fn dead_host_advice(observed: &Observed) -> Option<String> {
     let (host, _) = observed.missing.first()?;
     let is_deployed = observed.facts.values().any(|facts| facts.record.is_some());
     let is_minority = missing_hosts_kind(observed) == FailureKind::Unverified;
@@ -340,20 +334,20 @@ fn dead_card_advice(observed: &Observed) -> Option<String> {
     })
 }
 
-/// The partitions that take no writes.
+/// The partitions that reject writes.
 #[derive(Default)]
 struct BlockedPartitions {
     count: usize,
     notes: Vec<Problem>,
 }
 
-/// Finds none if the cluster has no topics, or no broker says in time what they are.
+/// Finds unwritable partitions; none if the cluster has no topics, or listing them times out.
 async fn find_blocked_partitions(run: &CommandRun, observed: &Observed) -> BlockedPartitions {
     let mut blocked = BlockedPartitions::default();
     let Ok(handle) = ServiceHandle::find(run, observed, |d| d.topics.as_ref(), "has topics") else {
         return blocked;
     };
-    let limit = TOPICS_WITHIN * run.session.config.patience;
+    let limit = LIST_TOPICS_TIMEOUT * run.session.config.patience;
     let Ok(Ok(topics)) = tokio::time::timeout(limit, handle.list_topics()).await else {
         debug!("the topics are not known");
         return blocked;
@@ -364,12 +358,12 @@ async fn find_blocked_partitions(run: &CommandRun, observed: &Observed) -> Block
         blocked.count += count_blocked_partitions(topic);
         blocked.notes.extend(hosts.blocked_partition_notes(topic));
     }
-    blocked.notes.truncate(MOST_BLOCKED_NOTES);
+    blocked.notes.truncate(MAX_BLOCKED_PARTITION_NOTES);
     blocked
 }
 
-/// Names the consumer groups that are beyond the end of a partition. Only after a power cut, since
-/// it takes a sample of all brokers.
+/// Reports consumer groups whose committed offset is past a partition's end offset. The check runs
+/// only after a power cut, since it has to sample all brokers.
 async fn find_groups_beyond_end(
     run: &CommandRun,
     observed: &Observed,
@@ -383,7 +377,7 @@ async fn find_groups_beyond_end(
     };
 
     let collector = service.start_collector();
-    let limit = GROUPS_WITHIN * run.session.config.patience;
+    let limit = SAMPLE_GROUPS_TIMEOUT * run.session.config.patience;
     let snapshot = tokio::time::timeout(limit, collector.snapshot_of_groups())
         .await
         .inspect_err(|_| debug!("the groups are not known"))
@@ -409,7 +403,7 @@ struct FaultCounts {
     hosts_with_damaged_files: usize,
 }
 
-/// Says what matters most: causes first, and then what they mean for clients.
+/// Builds the status headline: root causes first, then their effects on clients.
 fn summarize(
     observed: &Observed,
     rows: &[InstanceRow],
@@ -419,28 +413,35 @@ fn summarize(
     boards: &[Alert],
 ) -> String {
     let cluster = &observed.cluster.name;
-    let has_answers = !observed.facts.is_empty();
-    if has_answers && observed.facts.values().all(|host| host.record.is_none()) {
+    let has_facts = !observed.facts.is_empty();
+    if has_facts && observed.facts.values().all(|host| host.record.is_none()) {
         return format!("{cluster} is not deployed.");
     }
 
     let (silent, refusing): (Vec<_>, Vec<_>) =
         (observed.missing.iter()).partition(|(_, error)| error.is_out_of_reach());
     let names_of = |hosts: Vec<&(HostName, HostError)>| {
-        Vec::from_iter(hosts.into_iter().map(|(host, _)| host.to_string()))
+        hosts
+            .into_iter()
+            .map(|(host, _)| host.to_string())
+            .collect::<Vec<_>>()
     };
-    // The instances of a missing host need no words of their own.
+    // Instances on an unreachable host are not listed, since the host itself is reported.
     let unhealthy = rows
         .iter()
-        .filter(|row| !row.healthy && !row.leaving && row.has_answering_host);
+        .filter(|row| !row.healthy && !row.leaving && row.is_host_reachable);
     let (crashing, others): (Vec<_>, Vec<_>) = unhealthy.partition(|row| row.state == CRASHING);
     let (stopped, ailing): (Vec<_>, Vec<_>) =
         others.into_iter().partition(|row| row.state != "active");
-    let ids_of = |rows: Vec<&InstanceRow>| Vec::from_iter(rows.iter().map(|r| r.instance.clone()));
+    let ids_of = |rows: Vec<&InstanceRow>| {
+        rows.iter()
+            .map(|row| row.instance.clone())
+            .collect::<Vec<_>>()
+    };
     let failed_jobs = jobs.iter().filter(|job| !job.healthy).count();
-    let rejecting_connectors = connectors.iter().filter(|one| one.is_rejecting).count();
+    let rejecting_connectors = connectors.iter().filter(|row| row.is_rejecting).count();
     let idle_connectors =
-        connectors.iter().filter(|one| !one.healthy).count() - rejecting_connectors;
+        connectors.iter().filter(|row| !row.healthy).count() - rejecting_connectors;
 
     let mut faults = Vec::new();
     faults.extend(clause(names_of(silent), "does not answer", "do not answer"));
@@ -448,7 +449,7 @@ fn summarize(
     faults.extend(clause(ids_of(crashing), "keeps crashing", "keep crashing"));
     faults.extend(clause(ids_of(stopped), "is down", "are down"));
     faults.extend(clause(ids_of(ailing), "is not healthy", "are not healthy"));
-    for (count, noun, one, many) in [
+    for (count, noun, singular, plural) in [
         (
             idle_connectors,
             "connector",
@@ -481,7 +482,7 @@ fn summarize(
             "take no writes",
         ),
     ] {
-        let verb = if count == 1 { one } else { many };
+        let verb = if count == 1 { singular } else { plural };
         faults.extend((count > 0).then(|| format!("{} {verb}", count_noun(count, noun))));
     }
 
@@ -500,17 +501,18 @@ fn summarize(
 }
 
 /// Returns the names with their verb in singular or plural; `None` without names.
-fn clause(names: Vec<String>, one: &str, many: &str) -> Option<String> {
-    let verb = if names.len() == 1 { one } else { many };
+fn clause(names: Vec<String>, singular: &str, plural: &str) -> Option<String> {
+    let verb = if names.len() == 1 { singular } else { plural };
     (!names.is_empty()).then(|| format!("{} {verb}", join_first(names, 3, ", ")))
 }
 
 fn table_cells(row: &InstanceRow) -> Vec<String> {
     vec![
         row.instance.clone(),
-        match row.leaving {
-            true => format!("{}, leaving", row.state),
-            false => row.state.clone(),
+        if row.leaving {
+            format!("{}, leaving", row.state)
+        } else {
+            row.state.clone()
         },
         row.role.clone(),
         describe_version(&row.version).to_owned(),
@@ -525,7 +527,7 @@ fn table_cells(row: &InstanceRow) -> Vec<String> {
     ]
 }
 
-/// Probes all instances at the same time, and returns their rows. Those that are leaving come last.
+/// Probes all instances concurrently, and returns their rows. Leaving instances come last.
 async fn instance_rows(prober: &Prober, observed: &Observed) -> Vec<InstanceRow> {
     let (facts, failed) = (&observed.facts, &observed.missing);
     let state_paths = &host_state_paths(&observed.cluster);
@@ -550,7 +552,7 @@ async fn instance_rows(prober: &Prober, observed: &Observed) -> Vec<InstanceRow>
     join_all(rows).await
 }
 
-/// Adds the lines of its log and the way on to the row of an instance that keeps crashing, or
+/// Adds a log excerpt and repair advice to the row of an instance that keeps crashing, or
 /// that is unhealthy and has logged errors.
 async fn explain_failure(
     prober: &Prober,
@@ -558,7 +560,7 @@ async fn explain_failure(
     member: &InstanceView,
     row: &mut InstanceRow,
 ) {
-    if row.healthy || !row.has_answering_host || row.state == "absent" {
+    if row.healthy || !row.is_host_reachable || row.state == "absent" {
         return;
     }
     // Under systemd, an inactive unit was stopped or never started, and its log is of earlier runs.
@@ -566,14 +568,14 @@ async fn explain_failure(
         return;
     }
     let is_crashing = row.state == CRASHING;
-    // The errors of an earlier process say nothing of one that is just starting.
+    // Ignore errors from before the current process started, unless the instance is crash-looping.
     let uptime = row.uptime_s.filter(|_| !is_crashing);
     let max_age = uptime.map_or(MAX_LOG_AGE, |s| MAX_LOG_AGE.min(Duration::from_secs(s)));
     let mut log = prober
         .read_log_excerpt(state_paths, member, Some(max_age), MAX_LOG_LINES)
         .await;
-    // A supervisor such as Patroni stays up while its server crashes, and a local host has nothing
-    // that starts a process again. There only the log tells a crash from a stop.
+    // A supervisor such as Patroni stays up while its server crashes, and a local host never
+    // restarts a process. In both cases only the log distinguishes a crash from a stop.
     if !is_crashing && !log.first().is_some_and(|line| is_error_line(line)) {
         return;
     }
@@ -598,8 +600,8 @@ async fn explain_failure(
     row.problem = Some(problem.with_log(log).with_help(help));
 }
 
-/// Probes an instance if its unit is active. `known` is the host's state if that can't be asked,
-/// and `Ok(None)` if the unit does not exist.
+/// Probes an instance if its unit is active. `known` is `Err` with the host's state if the host
+/// can't be queried, and `Ok(None)` if the unit does not exist.
 async fn instance_row(
     prober: &Prober,
     member: &InstanceView,
@@ -611,12 +613,13 @@ async fn instance_row(
         Ok(None) => "absent".to_owned(),
         Ok(Some(unit)) => unit.state.clone(),
     };
-    let asked = match unit.active {
-        true => prober.probe_status(member).await,
-        false => InstanceStatus::unavailable(&state),
+    let probed = if unit.active {
+        prober.probe_status(member).await
+    } else {
+        InstanceStatus::unavailable(&state)
     };
-    // A single restart is usual after a power cut: a broker's old session is still in the way.
-    let is_crashing = !asked.is_healthy && unit.restarts > 1 && unit.is_crash_looping();
+    // A single restart is usual after a power cut: a broker's old session has not expired yet.
+    let is_crashing = !probed.is_healthy && unit.restarts > 1 && unit.is_crash_looping();
     InstanceRow {
         instance: member.id.to_string(),
         state: if is_crashing {
@@ -625,16 +628,16 @@ async fn instance_row(
             state
         },
         problem: None,
-        role: asked.role,
-        version: asked.version.unwrap_or_else(|| member.version.clone()),
+        role: probed.role,
+        version: probed.version.unwrap_or_else(|| member.version.clone()),
         uptime_s: unit.uptime_s,
         memory_mb: unit.memory_mb,
         restarts: unit.restarts,
         address: client_address(&prober.view, member),
         ports: member.ports.clone(),
-        healthy: asked.is_healthy,
-        health: asked.health,
+        healthy: probed.is_healthy,
+        health: probed.health,
         leaving: false,
-        has_answering_host: known.is_ok(),
+        is_host_reachable: known.is_ok(),
     }
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use tracing::debug;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 use sdtd_model::event::SCHEMA;
 use sdtd_run::Observed;
 
@@ -26,7 +26,7 @@ pub struct TopArgs {
 
 /// Runs `sdtd top`. Fails only if no host can be reached, or the output can't be written.
 pub(crate) async fn run_top_command(global: &GlobalArgs, args: &TopArgs) -> CommandResult {
-    // A host that comes back must not cause a question about its key on the full screen.
+    // A host that comes back must not trigger a host key prompt in the full-screen view.
     let unattended = global.without_questions();
     with_reachable_hosts(
         &unattended,

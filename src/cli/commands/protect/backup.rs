@@ -4,16 +4,16 @@
 use clap::Args;
 use serde_json::json;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_backup::{
     BackupFolder, BackupLocation, BackupOptions, Manifest, PreparedRestore, StoredBackup,
     create_backup,
 };
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
+use sdtd_plan::find_unfinished_restores;
 use sdtd_run::observe::observe_majority;
-use sdtd_traffic::quantities::format_local_time;
+use sdtd_traffic::format_local_time;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -124,17 +124,18 @@ pub(crate) async fn back_up_cluster(
         &unfinished,
     ));
 
-    // The lock keeps repairs waiting, and silences the alerts. Only a rehearsal needs it, since it
+    // Holding the lock blocks repairs and silences alerts. Only a rehearsal holds it, since it
     // uses the names under which a restore stages its data.
     if options.rehearses {
-        return run.with_lock(&observed, async |_| backing_up.await).await?;
+        let backup = run.with_lock(&observed, async |_| backing_up.await).await?;
+        return Ok(backup?);
     }
     // Any other backup only waits until no change is under way.
     run.with_lock(&observed, async |_| ()).await?;
-    backing_up.await
+    Ok(backing_up.await?)
 }
 
-/// Rehearses a backup that exists. Returns the headline, and the problems of the stores that fail.
+/// Test-restores an existing backup. Returns the headline and the problems of failed stores.
 async fn rehearse_backup(
     run: &CommandRun,
     location: &BackupLocation,
@@ -151,12 +152,13 @@ async fn rehearse_backup(
 
     let problems: Vec<Problem> = failed?.into_iter().map(|(_, problem)| problem).collect();
     let backup = &restore.folder.location;
-    let headline = match problems.is_empty() {
-        true => format!(
+    let headline = if problems.is_empty() {
+        format!(
             "{backup} can be restored{}",
             describe_gaps(&restore.manifest)
-        ),
-        false => format!("{backup} can't be restored completely; the live data were not touched"),
+        )
+    } else {
+        format!("{backup} can't be restored completely; the live data were not touched")
     };
     Ok((headline, problems))
 }
@@ -178,13 +180,12 @@ fn describe_backup(backup: &StoredBackup, location: &BackupLocation) -> String {
 
 /// Returns the end of a sentence that says what a backup lacks; empty if it lacks nothing.
 pub(crate) fn describe_gaps(manifest: &Manifest) -> String {
-    let failed = Vec::from_iter(
-        manifest
-            .failed_services()
-            .iter()
-            .map(|service| service.as_str()),
-    )
-    .join(", ");
+    let failed = manifest
+        .failed_services()
+        .iter()
+        .map(|service| service.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
     match manifest.gaps.len() {
         0 => String::new(),
         gaps if failed.is_empty() => format!(", with {}", count_noun(gaps, "named gap")),
@@ -209,16 +210,21 @@ async fn print_backups(
         output.write_note(problem).map_err(output_error)?;
     }
     let rows: Vec<_> = backups.iter().map(backup_row).collect();
-    let written = match rows.is_empty() {
-        true => output.write_line(&format!("There are no backups in {location}.")),
-        false => output.write_table(&["BACKUP", "TIME", "SIZE", "STORES"], &rows),
+    let written = if rows.is_empty() {
+        output.write_line(&format!("There are no backups in {location}."))
+    } else {
+        output.write_table(&["BACKUP", "TIME", "SIZE", "STORES"], &rows)
     };
     written.map_err(output_error)
 }
 
 fn backup_row(backup: &StoredBackup) -> Vec<String> {
     let manifest = &backup.manifest;
-    let mut stores = Vec::from_iter(manifest.stores.iter().map(|dump| dump.service.as_str()));
+    let mut stores: Vec<_> = manifest
+        .stores
+        .iter()
+        .map(|dump| dump.service.as_str())
+        .collect();
     stores.dedup();
     let rehearsed = if manifest.is_rehearsed {
         "; rehearsed"

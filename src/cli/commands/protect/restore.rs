@@ -3,21 +3,21 @@
 
 use clap::Args;
 
+use crate::failure::CommandFailure;
 use sdtd_backup::{
     BackupFolder, BackupLocation, PreparedRestore, RestoreOptions, RestoreReport, StoreClients,
     StoreState, describe_counts,
 };
 use sdtd_host::lock::ClusterLock;
 use sdtd_model::StopSignal;
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::{EventKind, RunSummary};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::records::unfinished_restores::{UnfinishedRestores, find_unfinished_restores};
-use sdtd_plan_model::job_model::JobStart;
+use sdtd_plan::{UnfinishedRestores, find_unfinished_restores};
+use sdtd_plan_model::JobStart;
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_all;
 use sdtd_run::prepare::wait_for_recovery;
-use sdtd_traffic::quantities::format_local_time;
+use sdtd_traffic::format_local_time;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -149,7 +149,7 @@ fn describe_restore(
 
     let services = clients.services.iter().map(ToString::to_string);
     let jobs = clients.jobs.iter().map(|job| format!("job {job}"));
-    let names = Vec::from_iter(services.chain(jobs)).join(", ");
+    let names = services.chain(jobs).collect::<Vec<_>>().join(", ");
     if !names.is_empty() {
         lines.push(format!("  stop {names}"));
     }
@@ -174,7 +174,7 @@ fn describe_restore(
     lines.join("\n") + "\n"
 }
 
-/// Restores the stores, and starts their clients again if the data are whole. Returns the result,
+/// Restores the stores, and starts their clients again if the data are intact. Returns the result
 /// and a summary with the headline and the next steps.
 async fn apply_restore(
     args: &RestoreArgs,
@@ -188,7 +188,7 @@ async fn apply_restore(
         unfinished,
         expiring,
     } = confirmed;
-    let was_whole = unfinished.is_empty();
+    let was_intact = unfinished.is_empty();
     let options = RestoreOptions {
         may_replace: args.replace,
         folder_for_saved_data: &run.state_folder().join("replaced"),
@@ -215,13 +215,13 @@ async fn apply_restore(
     } else if report.is_unchanged() {
         UNCHANGED.clone_into(&mut summary.headline);
         clients.job_start = JobStart::Resume;
-        was_whole
+        was_intact
     } else {
         summary = describe_incomplete_restore(&restore, &report);
         false
     };
 
-    let mut result = report.result;
+    let mut result = report.result.map_err(CommandFailure::from);
     if !report.has_stopped_clients {
         return (result, summary);
     }
@@ -233,7 +233,7 @@ async fn apply_restore(
         return (result, summary);
     }
 
-    // After an interruption too: this only undoes the stop.
+    // Start the clients even after Ctrl-C, since that only undoes the restore's own stop.
     let mut session = run.session.clone();
     if session.stop.is_requested() {
         session.stop = StopSignal::default();
@@ -242,14 +242,14 @@ async fn apply_restore(
         summary.headline += "; not all clients have started";
         summary.next.push("sdtd status".to_owned());
         match &mut result {
-            Ok(()) => result = Err(failure),
-            Err(first) => first.problems.extend(failure.problems),
+            Ok(()) => result = Err(failure.into()),
+            Err(first) => first.problems.extend(failure.to_problems()),
         }
     }
     (result, summary)
 }
 
-/// Says which data each store has after a restore that has failed on its way, and how to go on.
+/// Says which data each store has after a restore that failed midway, and how to continue.
 fn describe_incomplete_restore(restore: &PreparedRestore, report: &RestoreReport) -> RunSummary {
     let mut parts = vec!["not restored completely".to_owned()];
     for (state, label) in [
@@ -259,7 +259,7 @@ fn describe_incomplete_restore(restore: &PreparedRestore, report: &RestoreReport
     ] {
         let stores = restore.manifest.stores.iter().zip(&report.states);
         let names: Vec<String> = stores
-            .filter(|(_, one)| **one == state)
+            .filter(|(_, store_state)| **store_state == state)
             .map(|(dump, _)| dump.name())
             .collect();
         if !names.is_empty() {
@@ -267,7 +267,7 @@ fn describe_incomplete_restore(restore: &PreparedRestore, report: &RestoreReport
         }
     }
 
-    // By its own folder, since a scheduled backup may be the newest one by then.
+    // Name the backup's own directory: by the retry, a scheduled backup may be the newest.
     let mut next = vec![format!(
         "run the same command again, with `--replace --from {}`",
         restore.folder.location

@@ -4,10 +4,10 @@
 use clap::Args;
 use serde_json::json;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_plan::transitions::secret_settings::{SecretSetting, secret_settings};
+use sdtd_plan::{SecretSetting, secret_settings};
 use sdtd_run::observe::observe_reachable;
 
 use crate::cli::args::global::GlobalArgs;
@@ -39,7 +39,7 @@ pub struct SecretArgs {
 /// When the cluster has no such secret, or no reachable host keeps it.
 pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -> CommandResult {
     let mut opened = open_inventory(global, &args.inventory.clone().into())?;
-    // Scripts take all output for the secret.
+    // Suppress warnings: scripts treat the whole output as the secret.
     opened.loaded.warnings.findings.clear();
     if args.store_sudo_password {
         return store_sudo_password(global, opened).await;
@@ -87,11 +87,10 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
         .into());
     };
 
-    let line = match global.json {
-        true => {
-            json!({ "v": SCHEMA, "service": service, "setting": name, "value": value }).to_string()
-        }
-        false => value,
+    let line = if global.json {
+        json!({ "v": SCHEMA, "service": service, "setting": name, "value": value }).to_string()
+    } else {
+        value
     };
     standard_output()
         .write_raw(&format!("{line}\n"))
@@ -103,7 +102,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
 async fn store_sudo_password(global: &GlobalArgs, opened: OpenedInventory) -> CommandResult {
     let quiet = global.without_screen();
     let run = begin_run(&quiet, opened, "secret", UnreachablePolicy::Ignore).await?;
-    // A host that was not asked may depend on the password that is stored now.
+    // Save nothing if a host is unreachable: it may need the currently stored password.
     let saved = fail_if_unreachable(&quiet, run.session.fleet.missing()).and_then(|()| {
         let mut secrets = run.session.secrets.clone();
         let hosts = global.sudo_keyring.store_in(&mut secrets.variables);

@@ -1,4 +1,5 @@
-//! `sdtd security`: shows what is closed, and takes the steps that a deploy leaves to the user.
+//! `sdtd security`: shows the state of TLS and authentication, and runs the phase changes that a
+//! deploy leaves to the user.
 
 use std::path::PathBuf;
 
@@ -6,16 +7,14 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::edit::set_keyword;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_plan::check::exposure::{Audience, current_exposures, exposure_help};
-use sdtd_plan::input::plan_options::SecurityAction;
-use sdtd_plan::transitions::security_steps::recorded_security;
+use sdtd_plan::{Audience, SecurityAction, current_exposures, exposure_help, recorded_security};
 use sdtd_run::Observed;
-use sdtd_run::observe::security::security_notes;
-use sdtd_run::prepare::{RequestedAction, plan_failure};
+use sdtd_run::observe::security_notes;
+use sdtd_run::prepare::RequestedAction;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -132,14 +131,13 @@ async fn print_security(
         .cloned()
         .unwrap_or_default();
     let phase = recorded.common_state().phase;
-    let authorities = Vec::from_iter(
-        recorded
-            .state
-            .authorities
-            .iter()
-            .map(|authority| authority.id.as_str()),
-    );
-    let exposures = current_exposures(session.plan_input(observed)).map_err(plan_failure)?;
+    let authorities: Vec<_> = recorded
+        .state
+        .authorities
+        .iter()
+        .map(|authority| authority.id.as_str())
+        .collect();
+    let exposures = current_exposures(session.plan_input(observed))?;
     let prober = session.create_prober(session.cluster_view(observed));
     let notes = security_notes(session, observed, &prober).await;
 
@@ -180,7 +178,7 @@ async fn print_security(
         .map_err(output_error)
 }
 
-/// Writes the authorities' certificates to `CLUSTER.ca.pem` beside the inventory, and returns its
+/// Writes the trusted CA certificates to `CLUSTER.ca.pem` beside the inventory, and returns its
 /// path. Fails if the cluster has no authority.
 pub(crate) fn write_ca_file(
     run: &CommandRun,

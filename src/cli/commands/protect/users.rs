@@ -4,9 +4,9 @@
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::ClientAccess;
 use sdtd_inventory::nearest::suggest_names;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::LoginName;
@@ -60,7 +60,7 @@ pub struct ShowUserArgs {
 /// Runs `sdtd users`.
 ///
 /// # Errors
-/// When the cluster has no security or no such login, or does not answer.
+/// When the cluster has no security or no such login, or does not respond.
 pub(crate) async fn run_users_command(
     global: &GlobalArgs,
     command: &UsersCommand,
@@ -128,7 +128,7 @@ impl UsersContext<'_> {
                     &allowed.transactions,
                     &allowed.manage,
                 ]
-                .map(|names| Vec::from_iter(names.iter().cloned()).join(" ")),
+                .map(|names| names.iter().cloned().collect::<Vec<_>>().join(" ")),
             );
             row.push(if allowed.inspect { "yes" } else { "" }.to_owned());
             row.push(
@@ -168,7 +168,7 @@ impl UsersContext<'_> {
         .map_err(output_error)
     }
 
-    /// Prints the password unmasked, and writes the authority's file that the settings name.
+    /// Prints a client's settings with the password unmasked, and writes the CA file they refer to.
     fn show_settings(&self, args: &ShowUserArgs) -> Result<(), CommandFailure> {
         let (session, users) = (&self.run.session, self.service.require_users()?);
         let logins = &session.inventory.security.logins;
@@ -214,7 +214,7 @@ impl UsersContext<'_> {
         };
         let settings = users.client_settings(&access);
         let Some(text) = settings.get(args.client.as_str()) else {
-            let known = Vec::from_iter(settings.into_keys()).join(", ");
+            let known = settings.into_keys().collect::<Vec<_>>().join(", ");
             return Err(usage_error(
                 format!("there are no settings for `{}`", args.client),
                 &format!("choose one of {known}"),

@@ -3,24 +3,20 @@
 use clap::Args;
 use serde::Serialize;
 
-use sdtd_model::error::FailureKind;
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_monitor::examine_boards;
-use sdtd_plan::check::exposure::{Audience, Exposure, current_exposures, exposure_help};
-use sdtd_plan::check::{
-    CheckVerdict, HostCheck, SUDO, foreign_thing_problems, group_equal_checks, sudo_password_check,
+use sdtd_plan::{
+    Audience, CheckVerdict, Exposure, HostCheck, PackageOffers, SUDO_CHECK, SudoUsers,
+    current_exposures, exposure_help, foreign_thing_problems, group_equal_checks, host_checks,
+    sudo_password_check, sudoers_rule,
 };
-use sdtd_plan::hosts::sudoers::{SudoUsers, sudoers_rule};
-use sdtd_plan::packages::PackageOffers;
-use sdtd_plan::planner;
 use sdtd_run::Observed;
-use sdtd_run::observe::observe_reachable;
-use sdtd_run::observe::security::check_certificates;
-use sdtd_run::prepare::connections::check_connections;
+use sdtd_run::observe::{check_certificates, observe_reachable};
 use sdtd_run::prepare::{
-    Request, RequestedAction, check_apt_packages, check_local_tools, check_operator_access,
-    plan_failure,
+    Request, RequestedAction, check_apt_packages, check_connections, check_local_tools,
+    check_operator_access,
 };
 
 use crate::cli::args::global::GlobalArgs;
@@ -52,12 +48,12 @@ struct CheckDocument<'a> {
     cluster: String,
     verdict: CheckVerdict,
     checks: &'a [HostCheck],
-    /// Who can do what without a login.
+    /// The access that is possible without authentication.
     open: Vec<Exposure>,
     #[serde(skip)]
     exposure_help: &'static str,
     unreachable: Vec<String>,
-    /// The problems of hosts that answer, but refuse the login or sudo.
+    /// The problems of hosts that are reachable, but reject SSH authentication or sudo.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     refused: Vec<Problem>,
 }
@@ -79,7 +75,7 @@ pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> 
     if found.can_fix {
         apply_fixes(global, args, RequestedAction::FixHosts).await?;
     }
-    // This has a question of its own: the user may want the other fixes, and keep the password.
+    // Passwordless sudo is confirmed separately: the user may want only the other fixes.
     if !found.sudo_users.is_empty() {
         let action = RequestedAction::AddSudoersRules(found.sudo_users);
         apply_fixes(global, args, action).await?;
@@ -103,13 +99,13 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let run = begin_unlogged_run(&global.without_stragglers(), &args.inventory, "check").await?;
     let observed = observe_reachable(&run.session).await;
     let input = run.session.plan_input(&observed);
-    let checks = planner::host_checks(input).map_err(plan_failure);
+    let checks = host_checks(input).map_err(CommandFailure::from);
     let connections = check_connections(&run.session, input, |_| true).await;
     let access = check_operator_access(&run.session, input).await;
     let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
     let certificates = check_certificates(&run.session, &observed);
     let tools = check_local_tools(&run.session, input).await;
-    let exposures = current_exposures(input).map_err(plan_failure);
+    let exposures = current_exposures(input).map_err(CommandFailure::from);
     let boards = check_boards(&run, &observed).await;
     let cluster = run.session.inventory.name.to_string();
     let sudo_users = global
@@ -158,7 +154,10 @@ async fn check_boards(run: &CommandRun, observed: &Observed) -> Vec<HostCheck> {
     let mut checks = Vec::new();
     for host in observed.facts.keys() {
         let count_before = checks.len();
-        for alert in alerts.iter().filter(|one| one.host.as_ref() == Some(host)) {
+        for alert in alerts
+            .iter()
+            .filter(|alert| alert.host.as_ref() == Some(host))
+        {
             let check = HostCheck::pass("board", host, alert.sentence());
             checks.push(check.warn(ErrorCode::BoardUnhealthy, alert.help()));
         }
@@ -180,9 +179,10 @@ fn fail_by_verdict(
         fail_if_hosts_are_missing(global, observed)?;
     }
     fail_if_unreachable(global, &observed.missing)?;
-    let kind = match foreign_thing_problems(document.checks).is_empty() {
-        true => FailureKind::Failed,
-        false => FailureKind::Refused,
+    let kind = if foreign_thing_problems(document.checks).is_empty() {
+        FailureKind::Failed
+    } else {
+        FailureKind::Refused
     };
     match document.verdict {
         CheckVerdict::Fail => Err(CommandError::Reported(kind)),
@@ -256,7 +256,7 @@ fn print_checks(
             if let Some(help) = &check.help {
                 out.write_wrapped(&format!("    help: {help}"))?;
             }
-            if args.apply && check.fix.is_none() && check.what != SUDO {
+            if args.apply && check.fix.is_none() && check.what != SUDO_CHECK {
                 out.write_line("    sdtd can't fix this for you")?;
             }
         }
@@ -265,7 +265,7 @@ fn print_checks(
     let mut open = document
         .open
         .iter()
-        .filter(|one| one.who != Audience::Hosts)
+        .filter(|exposure| exposure.who != Audience::Hosts)
         .peekable();
     if open.peek().is_some() {
         for exposure in open {

@@ -1,10 +1,10 @@
-//! `sdtd deploy`: makes the cluster what the inventory says, and proves that it works.
+//! `sdtd deploy`: converges the cluster to the inventory, and verifies the result.
 
 use std::path::PathBuf;
 
 use clap::Args;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
@@ -82,7 +82,7 @@ async fn apply_saved_plan(
     request: &Request,
     saved: SavedPlan,
 ) -> CommandResult {
-    // A masked plan can't be applied. The fresh one stands in for it, and so needs its packages.
+    // A masked plan can't be applied. The fresh plan is applied instead, so fetch its packages.
     let package_policy = if saved.is_masked {
         PackagePolicy::Fetch
     } else {

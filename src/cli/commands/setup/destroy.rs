@@ -26,9 +26,10 @@ pub struct DestroyArgs {
 pub(crate) async fn run_destroy_command(global: &GlobalArgs, args: &DestroyArgs) -> CommandResult {
     let opened = open_inventory(global, &args.inventory)?;
     let run = begin_run(global, opened, "destroy", UnreachablePolicy::Fatal).await?;
-    let removal = match args.keep_data {
-        true => DataRemoval::Keep,
-        false => DataRemoval::Delete,
+    let removal = if args.keep_data {
+        DataRemoval::Keep
+    } else {
+        DataRemoval::Delete
     };
     let request = Request::from(RequestedAction::Destroy(removal));
     apply_request(global, run, request.into(), &TimingsArg::default()).await

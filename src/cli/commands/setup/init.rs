@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueHint};
 use indexmap::IndexMap;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{CountRule, ServiceVariant};
 use sdtd_inventory::nearest::quote_list;
@@ -14,7 +15,6 @@ use sdtd_inventory::{
     DraftHosts, FindingStyle, Findings, InventoryDraft, InventoryError, ReadContext, RolePlacement,
     check_inventory, is_login_name, parse_host_list, placement_problem, suggested_count,
 };
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::{ClusterName, ServiceName};
@@ -145,11 +145,11 @@ fn ask_for_draft(
     })
 }
 
-/// Returns this machine's address on the way to the first host. If that one's name is not known
-/// yet, it is the address of the default route.
+/// Returns this machine's source address on the route to the first host. If the host's name does
+/// not resolve yet, returns the source address of the default route.
 fn find_own_address(hosts: &DraftHosts) -> Option<IpAddr> {
-    /// No network has it (RFC 5737), so the default route leads there.
-    const ELSEWHERE: &str = "203.0.113.1";
+    /// A documentation address (RFC 5737), which only the default route matches.
+    const TEST_NET_ADDRESS: &str = "203.0.113.1";
 
     let DraftHosts::Ssh { hosts, .. } = hosts else {
         return None;
@@ -160,7 +160,7 @@ fn find_own_address(hosts: &DraftHosts) -> Option<IpAddr> {
     let found = UdpSocket::bind("0.0.0.0:0").and_then(|socket| {
         socket
             .connect((first.as_str(), 22))
-            .or_else(|_| socket.connect((ELSEWHERE, 22)))?;
+            .or_else(|_| socket.connect((TEST_NET_ADDRESS, 22)))?;
         socket.local_addr()
     });
     found
@@ -266,7 +266,7 @@ struct ChosenServices {
     variants: BTreeMap<ServiceName, ServiceVariant>,
 }
 
-/// The result includes the services that the chosen ones need.
+/// Asks which services to run. The result includes their dependencies.
 fn ask_for_services(
     asking: QuestionMode,
     args: &InitArgs,
@@ -520,7 +520,7 @@ fn next_command(global: &GlobalArgs, args: &InitArgs) -> String {
     for folder in &global.templates {
         arguments.push(format!("--templates {}", folder.display()));
     }
-    // Without its name the file is found only where it is looked for first.
+    // The path can be omitted only for `./inventory.yaml`, and only if `SDTD_INVENTORY` is unset.
     let is_found = args.inventory_file() == Path::new("inventory.yaml");
     if !is_found || std::env::var_os("SDTD_INVENTORY").is_some() {
         arguments.push(args.inventory_file().display().to_string());
@@ -533,7 +533,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_built_in_service_says_what_it_is_for_in_one_line() {
+    fn every_built_in_service_has_a_one_line_description() {
         let catalog = Catalog::load(&[]).unwrap();
         let choices = list_choices(&catalog);
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 
@@ -30,7 +30,8 @@ macro_rules! examples {
     };
 }
 
-/// The files are listed, since a folder in which somebody has deployed has secrets too.
+/// The built-in examples. Their files are listed explicitly, since an example's directory also
+/// contains secrets once someone has deployed from it.
 const EXAMPLES: &[Example] = include!("../../../../examples/contents.in");
 
 impl Example {
@@ -41,10 +42,12 @@ impl Example {
     }
 }
 
-/// Returns the parser of an example's name. It gives `--help` their titles.
+/// Returns the parser of an example's name. It lists the examples' titles in `--help`.
 pub(super) fn example_names() -> PossibleValuesParser {
     let values = EXAMPLES.iter();
-    PossibleValuesParser::new(values.map(|one| PossibleValue::new(one.name).help(one.title())))
+    PossibleValuesParser::new(
+        values.map(|example| PossibleValue::new(example.name).help(example.title())),
+    )
 }
 
 /// Writes an example into a new folder with its name.
@@ -52,7 +55,7 @@ pub(super) fn example_names() -> PossibleValuesParser {
 /// # Errors
 /// `Refused` if something has that name already, and `Failed` if the folder can't be written.
 pub(super) fn write_example(global: &GlobalArgs, name: &str) -> Result<(), CommandFailure> {
-    let example = EXAMPLES.iter().find(|one| one.name == name);
+    let example = EXAMPLES.iter().find(|example| example.name == name);
     let example = example.expect("the command line takes only the names of examples");
 
     if fs::symlink_metadata(name).is_ok() {
@@ -71,7 +74,7 @@ pub(super) fn write_example(global: &GlobalArgs, name: &str) -> Result<(), Comma
     print_summary(global, example).map_err(output_error)
 }
 
-/// The folder gets its name last, so that an interrupted run leaves none that lacks files.
+/// Writes to a staging directory and renames it, so that an interruption leaves no partial example.
 fn write_folder(example: &Example) -> io::Result<()> {
     let staging = tempfile::tempdir_in(".")?;
     let folder = staging.path().join(example.name);

@@ -9,18 +9,16 @@ use anyhow::Context;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::FindingSeverity;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::plan_of_facts;
-use sdtd_plan::planner::assumed_facts;
-use sdtd_plan::view::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
+use sdtd_plan::{PlanDetail, assumed_facts, mask_plan, memory_text, plan_of_facts, plan_text};
 use sdtd_plan_model::{Plan, Step};
 use sdtd_run::prepare::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,
-    check_outage, plan_failure, prepare_plan,
+    check_outage, prepare_plan,
 };
 
 use crate::cli::args::global::GlobalArgs;
@@ -78,7 +76,8 @@ pub struct SavedPlan {
     pub plan: Plan,
     /// The paths of the packages that the plan sends, by SHA-256.
     pub files: BTreeMap<String, PathBuf>,
-    /// Whether secrets in the plan are masked. Such a plan is made again from the same basis when it is applied.
+    /// Whether secrets in the plan are masked. A masked plan is recomputed from the same basis when
+    /// it is applied.
     #[serde(default)]
     pub is_masked: bool,
 }
@@ -167,9 +166,9 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
         OutagePolicy::Warn,
     )
     .await;
-    let notes = notes.unwrap_or_else(|failure| failure.problems);
+    let notes = notes.unwrap_or_else(|error| error.to_problems());
 
-    // A saved plan names the authority, which must therefore stay the same.
+    // A saved plan refers to the certificate authority, so the CA must be persisted with it.
     let saved_secrets = if args.out.is_some() {
         run.save_secrets(&planned.secrets)
     } else {
@@ -232,7 +231,7 @@ fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
         .mode(0o600)
         .open(path)
         .and_then(|mut file| {
-            // A file that exists already has kept its mode.
+            // `mode` applies only on creation, so an existing file needs a chmod.
             if file.metadata()?.is_file() {
                 file.set_permissions(std::fs::Permissions::from_mode(0o600))?;
             }
@@ -245,10 +244,10 @@ fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
 pub fn plan_offline(opened: &OpenedInventory) -> Result<Plan, CommandFailure> {
     let cluster = &opened.loaded.cluster;
     let facts = assumed_facts(cluster);
-    plan_of_facts(cluster, &opened.catalog, &facts).map_err(plan_failure)
+    plan_of_facts(cluster, &opened.catalog, &facts).map_err(CommandFailure::from)
 }
 
-/// Reads a saved plan. One of another format is refused.
+/// Reads a saved plan. A plan with a different format version is rejected.
 pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailure> {
     let unusable_plan_error = |why: String| {
         CommandFailure::from_cause(
@@ -259,7 +258,7 @@ pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailu
     };
     let text = std::fs::read_to_string(path).map_err(|e| unusable_plan_error(e.to_string()))?;
 
-    // The rest of a plan of another format may not be readable.
+    // Parse only the format version first: the rest may not deserialize if the version differs.
     let saved: SavedPlanFormat =
         serde_json::from_str(&text).map_err(|e| unusable_plan_error(e.to_string()))?;
     if saved.plan.format != sdtd_plan_model::FORMAT {

@@ -1,4 +1,4 @@
-//! `sdtd bench`: measures throughput and latency under load, and names what limits the cluster.
+//! `sdtd bench`: measures throughput and latency under load, and identifies the bottleneck.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,16 +6,14 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::messaging::BatchCompression;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::SCHEMA;
 use sdtd_run::Observed;
-use sdtd_traffic::bench::{
-    BenchEvent, BenchResult, BenchRun, LoadForecast, LoadPlacement, PayloadKind, Workload,
-    run_load_worker,
+use sdtd_traffic::{
+    BenchEvent, BenchResult, BenchRun, LoadForecast, LoadPlacement, PayloadKind, SampleKind,
+    Workload, parse_bytes, parse_duration, run_load_worker,
 };
-use sdtd_traffic::quantities::{parse_bytes, parse_duration};
-use sdtd_traffic::samples::SampleKind;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -29,11 +27,11 @@ use crate::cli::error::{CommandError, CommandResult, usage_error};
 use crate::cli::output::{output_error, print_text};
 use crate::report::{StatusLine, bench_text, standard_output};
 
-/// The file in a cluster's state folder that keeps its results.
+/// The file in a cluster's state folder that keeps the benchmark results.
 pub const RESULTS_FILE: &str = "bench.jsonl";
 /// The largest message in bytes; brokers with a small heap refuse requests of 16 MiB.
 const MAX_MESSAGE_BYTES: u64 = 10_000_000;
-/// The shortest step in which hosts can be sampled.
+/// The minimum duration of a measurement; hosts can't be sampled in a shorter one.
 const MIN_DURATION: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
@@ -192,13 +190,13 @@ async fn confirm_and_measure(
             BenchEvent::Progress(step) => status.show(bench_text::format_bench_progress(step)),
         },
     };
-    bench
-        .run(&placement)
-        .await
-        .map_err(|problem| match run.session.stop.is_requested() {
-            true => CommandFailure::new(FailureKind::Interrupted, problem).into(),
-            false => problem.into(),
-        })
+    bench.run(&placement).await.map_err(|problem| {
+        if run.session.stop.is_requested() {
+            CommandFailure::new(FailureKind::Interrupted, problem).into()
+        } else {
+            problem.into()
+        }
+    })
 }
 
 /// Prints a result beside the last one of the same workload in `file`, and appends it there.

@@ -2,8 +2,8 @@
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::host_problems;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::RunSummary;
 use sdtd_run::apply::VerificationMarker;
 use sdtd_run::observe::observe_majority;

@@ -6,19 +6,20 @@ use std::sync::Arc;
 
 use clap::Args;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::HostConnection;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::CpuArchitecture;
-use sdtd_packages::bundle::{WrittenBundle, write_bundle};
-use sdtd_packages::wheels::{HostPlatform, USUAL_PYTHON};
-use sdtd_packages::{PackageCache, PackageError, PackageRequest};
-use sdtd_plan::host_releases::choose_versions;
-use sdtd_plan::hosts::platform::release_with_python;
-use sdtd_plan::transitions::packages_in_use;
-use sdtd_plan::{packages, planning_context};
+use sdtd_packages::{
+    DEFAULT_PYTHON, HostPlatform, PackageCache, PackageError, PackageRequest, WrittenBundle,
+    write_bundle,
+};
+use sdtd_plan::{
+    added_package_requests, choose_versions, missing_packages, package_request, planned_placement,
+    release_with_python, remove_incomplete_sources,
+};
 use sdtd_run::prepare::fetch_packages;
 
 use crate::cli::args::global::GlobalArgs;
@@ -42,7 +43,7 @@ pub struct BundleArgs {
     #[arg(long, value_name = "ARCH,…", value_delimiter = ',', value_parser = CpuArchitecture::parse_any)]
     arch: Vec<CpuArchitecture>,
     /// The version of Python on the hosts: Debian 12 has 3.11, Debian 13 has 3.13. It decides the wheels, and the Java of a new cluster.
-    #[arg(long, value_name = "VERSION", default_value = USUAL_PYTHON)]
+    #[arg(long, value_name = "VERSION", default_value = DEFAULT_PYTHON)]
     python: String,
 }
 
@@ -88,7 +89,7 @@ pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -
     if !from_distribution.is_empty() {
         let text = format!(
             "the bundle lacks what only the hosts' distribution has: {}",
-            Vec::from_iter(from_distribution).join(", ")
+            from_distribution.into_iter().collect::<Vec<_>>().join(", ")
         );
         let help = "install these packages while the hosts can reach their mirrors; `sdtd check` names them";
         let problem = Problem::new(ErrorCode::PackageNotFound, text);
@@ -134,7 +135,7 @@ struct BundleContents {
 }
 
 /// Lists the packages for a first deploy on hosts of `archs`. Fails if the inventory chooses the
-/// Linux distribution for one that has other sources.
+/// Linux distribution for a package that has other sources.
 fn list_contents(
     opened: &OpenedInventory,
     archs: &BTreeSet<CpuArchitecture>,
@@ -154,20 +155,19 @@ fn list_contents(
         let facts: BTreeMap<_, _> = names.map(|name| (name.clone(), bare(name))).collect();
         choose_versions(cluster, catalog, &facts);
 
-        let placement = planning_context::planned_placement(cluster, catalog, &facts);
-        let added = packages::extra_files::added_package_requests(cluster, &placement, &facts);
+        let placement = planned_placement(cluster, catalog, &facts);
+        let added = added_package_requests(cluster, &placement, &facts);
         contents.requests.extend(added.libraries.into_values());
-        for (service, _) in packages::missing_packages(cluster, catalog, &placement, &facts) {
+        for (service, _) in missing_packages(cluster, catalog, &placement, &facts) {
             let wanted = &cluster.services[&service];
             let platform = HostPlatform {
                 arch: *arch,
                 python_version: python_version.to_owned(),
             };
-            let mut request =
-                packages::package_request(catalog, wanted, platform).map_err(|e| {
-                    CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
-                })?;
-            packages_in_use::remove_incomplete_sources(&mut request, cluster);
+            let mut request = package_request(catalog, wanted, platform).map_err(|e| {
+                CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
+            })?;
+            remove_incomplete_sources(&mut request, cluster);
 
             let package = catalog
                 .service_folder(&service)

@@ -3,7 +3,7 @@
 use clap::Command;
 use clap_complete::Shell;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 
 use crate::cli::output::print_text;
 

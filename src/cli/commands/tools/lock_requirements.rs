@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::CpuArchitecture;
-use sdtd_packages::JarRoots;
-use sdtd_packages::wheels::{HostPlatform, LockError, lock_requirements};
+use sdtd_packages::{HostPlatform, JarRoots, LockError, lock_requirements};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::user_folders::UserFolders;
@@ -49,7 +48,7 @@ pub(crate) async fn run_lock_requirements_command(
     if args
         .file
         .extension()
-        .is_some_and(|ending| ending == "roots")
+        .is_some_and(|extension| extension == "roots")
     {
         return lock_jars(global, &args.file, &lock_file).await;
     }
@@ -78,7 +77,9 @@ pub(crate) async fn run_lock_requirements_command(
 
     let count = locked.entries.len();
     let wheels = locked.added_wheels.iter();
-    let wheels = Vec::from_iter(wheels.map(|wheel| lock_file.with_file_name(wheel)));
+    let wheels = wheels
+        .map(|wheel| lock_file.with_file_name(wheel))
+        .collect::<Vec<_>>();
     if global.json {
         let result = serde_json::json!({ "file": lock_file, "packages": count, "wheels": wheels });
         return standard_output().write_json(&result).map_err(output_error);
@@ -134,9 +135,10 @@ fn file_failure(file: &Path, error: &std::io::Error) -> CommandFailure {
 }
 
 fn lock_file_for(file: &Path) -> PathBuf {
-    match file.ends_with("pyproject.toml") || file.ends_with("uv.lock") {
-        true => file.with_file_name("requirements.lock"),
-        false => file.with_extension("lock"),
+    if file.ends_with("pyproject.toml") || file.ends_with("uv.lock") {
+        file.with_file_name("requirements.lock")
+    } else {
+        file.with_extension("lock")
     }
 }
 
@@ -148,12 +150,18 @@ fn parse_python_version(text: &str) -> Result<String, String> {
 }
 
 fn describe_platforms(platforms: &[HostPlatform]) -> String {
-    let pythons = BTreeSet::from_iter(platforms.iter().map(|one| one.python_version.clone()));
-    let machines = BTreeSet::from_iter(platforms.iter().map(|one| one.arch.to_string()));
+    let pythons: BTreeSet<_> = platforms
+        .iter()
+        .map(|platform| platform.python_version.clone())
+        .collect();
+    let machines: BTreeSet<_> = platforms
+        .iter()
+        .map(|platform| platform.arch.to_string())
+        .collect();
     format!(
         "Python {} on {}",
-        Vec::from_iter(pythons).join(" and "),
-        Vec::from_iter(machines).join(" and ")
+        pythons.into_iter().collect::<Vec<_>>().join(" and "),
+        machines.into_iter().collect::<Vec<_>>().join(" and ")
     )
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::Command;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 
 use crate::cli::help;
 use crate::cli::output::output_error;

@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::inventory::load_catalog;
@@ -22,7 +22,7 @@ pub fn run_reference_command(
         "commands" => help::command_reference(root),
         "exit-codes" => help::exit_code_reference(),
         "errors" => crate::report::error_reference(),
-        "drills" => sdtd_drill::drill_spec::drill_reference(),
+        "drills" => sdtd_drill::drill_reference(),
         _ => sdtd_inventory::inventory_reference(&catalog),
     })
 }

@@ -1,6 +1,6 @@
 //! `sdtd schema`: prints the JSON Schema of the inventory.
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::inventory::load_catalog;

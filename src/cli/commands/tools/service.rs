@@ -8,16 +8,13 @@ use clap::{Args, Subcommand, ValueHint};
 use serde_json::json;
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::service_name_of_folder;
 use sdtd_inventory::{FindingSeverity, FindingStyle, Findings};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::SCHEMA;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::secret::mask_line;
-use sdtd_plan::desired::DesiredFile;
-use sdtd_plan::planner::{assumed_facts, rendered_files};
-use sdtd_plan::{PlanInput, plan};
-use sdtd_run::prepare::plan_failure;
+use sdtd_plan::{DesiredFile, PlanInput, assumed_facts, plan, rendered_files};
 
 use crate::authoring::{BuiltInNames, ServiceSkeleton, check_service_folder, find_service_folders};
 use crate::cli::args::global::GlobalArgs;
@@ -211,7 +208,7 @@ fn parse_command(text: &str) -> Result<Vec<String>, CommandFailure> {
     Ok(arguments.collect())
 }
 
-/// Creates `folder` inside `parent`. It appears with all its files, or not at all.
+/// Creates `folder` inside `parent` atomically, by renaming a temporary directory.
 fn write_new_folder(parent: &Path, folder: &Path, files: &[(&str, String)]) -> std::io::Result<()> {
     std::fs::create_dir_all(parent)?;
     let draft = tempfile::Builder::new()
@@ -225,7 +222,7 @@ fn write_new_folder(parent: &Path, folder: &Path, files: &[(&str, String)]) -> s
     std::fs::rename(draft.path(), folder)
 }
 
-/// Returns the folders of the services in `dir`, which may be one itself. Fails if there are none.
+/// Returns the service folders in `dir`, or `dir` if it is a service folder. Fails if none exists.
 fn require_service_folders(dir: &Path) -> Result<Vec<PathBuf>, CommandFailure> {
     let folders = find_service_folders(dir);
     if folders.is_empty() {
@@ -253,7 +250,7 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
         .flat_map(|dir| find_service_folders(dir))
         .chain(folders.clone())
     {
-        // A service may need the others. Why one can't be loaded is found by its own check.
+        // Services may depend on each other. A load error is reported by that service's own check.
         if let Err(error) = catalog.add_directory(&folder) {
             debug!(?folder, %error, "could not load a service");
         }
@@ -327,9 +324,7 @@ fn print_service_files(
     let opened = open_inventory_offline(&global, &args.inventory.clone().into())?;
     let facts = assumed_facts(&opened.loaded.cluster);
     let input = PlanInput::of_facts(&opened.loaded.cluster, &opened.catalog, &facts);
-    let mut instances = plan(input)
-        .and_then(|_| rendered_files(input))
-        .map_err(plan_failure)?;
+    let mut instances = plan(input).and_then(|_| rendered_files(input))?;
 
     instances.retain(|(id, _)| {
         services.contains(&id.service) && (args.only.is_empty() || args.only.contains(&id.host))

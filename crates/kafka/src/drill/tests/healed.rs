@@ -34,7 +34,7 @@ fn view() -> ClusterMetadata {
     }
 }
 
-fn whole() -> ClusterSnapshot {
+fn healthy_snapshot() -> ClusterSnapshot {
     ClusterSnapshot {
         expected: vec![1, 2],
         views: [(1, view()), (2, view())].into(),
@@ -49,24 +49,22 @@ fn setting(name: &str, value: &str, source: ConfigSource) -> Vec<ConfigEntry> {
         name: name.to_owned(),
         value: Some(value.to_owned()),
         source,
-        read_only: false,
-        sensitive: false,
     }]
 }
 
 #[test]
-fn a_whole_cluster_has_nothing_wrong() {
-    let mut state = whole();
+fn healthy_cluster_has_no_problems() {
+    let mut state = healthy_snapshot();
     let rate = "leader.replication.throttled.rate";
-    // What is there by default, or from a file, nobody has left behind.
+    // A throttle from the defaults or from the broker's file is not a leftover.
     let usual = setting(rate, "9223372036854775807", ConfigSource::Default);
     state.configs = [(ConfigResource::Broker(1), usual)].into();
     assert_eq!(find_cluster_problems(&state), [""; 0]);
 }
 
 #[test]
-fn a_throttle_that_is_left_on_a_topic_or_a_broker_is_reported() {
-    let mut state = whole();
+fn leftover_throttles_are_reported() {
+    let mut state = healthy_snapshot();
     let rate = "follower.replication.throttled.rate";
     let list = "leader.replication.throttled.replicas";
     let (topic, all) = (
@@ -92,8 +90,8 @@ fn a_throttle_that_is_left_on_a_topic_or_a_broker_is_reported() {
 }
 
 #[test]
-fn partitions_without_a_leader_or_a_copy_are_reported_by_whoever_sees_them() {
-    let mut state = whole();
+fn unhealthy_partitions_are_reported_per_broker() {
+    let mut state = healthy_snapshot();
     let seen = state.views.get_mut(&2).unwrap();
     seen.topics[0].partitions[0].isr = vec![1];
     let wrong = find_cluster_problems(&state);
@@ -109,8 +107,8 @@ fn partitions_without_a_leader_or_a_copy_are_reported_by_whoever_sees_them() {
 }
 
 #[test]
-fn a_broker_that_is_away_is_reported() {
-    let mut state = whole();
+fn missing_broker_is_reported() {
+    let mut state = healthy_snapshot();
     state.views.remove(&2);
     state.views.get_mut(&1).unwrap().brokers.pop();
     assert_eq!(
@@ -124,7 +122,7 @@ fn a_broker_that_is_away_is_reported() {
 
 #[test]
 fn two_controllers_or_none_are_reported() {
-    let mut state = whole();
+    let mut state = healthy_snapshot();
     state.controllers = [Some(1), Some(2)].into();
     assert_eq!(
         find_cluster_problems(&state),
@@ -140,8 +138,8 @@ fn two_controllers_or_none_are_reported() {
 }
 
 #[test]
-fn what_is_still_moved_lags_or_was_left_behind_is_reported() {
-    let mut state = whole();
+fn ongoing_moves_lagging_voters_and_old_probe_topics_are_reported() {
+    let mut state = healthy_snapshot();
     state.moves.push(OngoingReassignment {
         topic: "t".to_owned(),
         partition: 0,
@@ -150,7 +148,7 @@ fn what_is_still_moved_lags_or_was_left_behind_is_reported() {
         removing: Vec::new(),
     });
     state.quorum = Some("controller 3 lags by 5 s".to_owned());
-    // The second may still be in use, the third is left to the next probe.
+    // The second topic may still be in use, and the third is left to the next probe's cleanup.
     for name in [
         "__sdtd_probe_0123456789abcdef",
         "__sdtd_probe_01234fff89abcdef",

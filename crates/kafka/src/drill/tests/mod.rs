@@ -1,4 +1,4 @@
-//! Each oracle, on what is good and on each of its unsafe cases.
+//! Tests of the drill's checks, each with a passing case and with every failure that it detects.
 
 mod healed;
 mod oracle;

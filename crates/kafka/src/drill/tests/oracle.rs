@@ -7,7 +7,8 @@ use crate::drill::oracle::{LoadEvidence, MessageWriter, TopicReadResult, judge_l
 use crate::drill::settings;
 use sdtd_driver::drill::record::{LoadRecord, LoadRecordEntry, LoadRecordHeader};
 
-/// A load of 30 seconds on two partitions of two copies, ten messages a second, the fault in its middle.
+/// A 30 s load of ten messages per second on two partitions with two replicas each. The fault is in
+/// the middle third.
 struct Case {
     record: LoadRecord,
     readings: Vec<TopicReadResult>,
@@ -72,8 +73,8 @@ impl Case {
         })
     }
 
-    /// The verdict is bad, and this is the one thing that is wrong.
-    fn is_only(&self, wrong: &str) {
+    /// Asserts that the verdict is bad, with `wrong` as its only problem.
+    fn assert_only_problem(&self, wrong: &str) {
         let verdict = self.judge();
         assert!(!verdict.good);
         assert_eq!(verdict.wrong, [wrong]);
@@ -94,7 +95,7 @@ fn during(at: u64) -> bool {
 }
 
 #[test]
-fn what_is_good_is_found_good_with_its_figures() {
+fn lossless_load_passes_with_phase_statistics() {
     let verdict = Case::good().judge();
     assert_eq!(verdict.wrong, [""; 0]);
     assert!(verdict.good);
@@ -120,11 +121,11 @@ fn what_is_good_is_found_good_with_its_figures() {
 fn an_offset_that_is_lost_under_one_leader_only_is_reported() {
     let mut case = Case::good();
     case.readings[0].found.remove(&at(1, 7));
-    case.is_only("reading 1: 1 acknowledged messages are lost: 1-7");
+    case.assert_only_problem("reading 1: 1 acknowledged messages are lost: 1-7");
 }
 
 #[test]
-fn an_offset_that_is_lost_under_the_last_leader_is_missed_by_the_reader_along_too() {
+fn loss_under_last_leader_is_also_reported_for_concurrent_reader() {
     let mut case = Case::good();
     case.readings[1].found.remove(&at(1, 149));
     let verdict = case.judge();
@@ -143,31 +144,32 @@ fn another_message_at_an_acknowledged_offset_is_reported() {
     for other in [StoredMessage::Ours(9999), StoredMessage::OtherRun] {
         let mut case = Case::good();
         case.readings[0].found.insert(at(0, 3), other);
-        case.is_only("reading 1: 1 offsets have another message than was acknowledged: 0-3");
+        case.assert_only_problem(
+            "reading 1: 1 offsets have another message than was acknowledged: 0-3",
+        );
     }
 }
 
 #[test]
-fn a_damaged_message_is_reported_where_it_was_not_acknowledged_too() {
+fn damaged_message_is_reported_even_at_unacknowledged_offset() {
     let mut case = Case::good();
     case.readings[0]
         .found
         .insert(at(0, 500), StoredMessage::Foreign);
-    case.is_only("reading 1: 1 messages are damaged or do not belong to the drill");
+    case.assert_only_problem("reading 1: 1 messages are damaged or do not belong to the drill");
 }
 
 #[test]
-fn a_message_that_is_there_twice_is_reported() {
+fn duplicate_message_is_reported() {
     let mut case = Case::good();
     case.readings[0]
         .found
         .insert(at(0, 500), StoredMessage::Ours(0));
-    case.is_only("reading 1: 1 messages are duplicated: 0-500");
+    case.assert_only_problem("reading 1: 1 messages are duplicated: 0-500");
 }
 
 #[test]
-fn a_message_that_its_client_sent_again_as_another_writer_is_told_and_not_held_against_the_cluster()
-{
+fn duplicate_with_new_producer_epoch_counts_as_client_resend() {
     let writers = |epochs: [i16; 2]| {
         let writer = |epoch| MessageWriter { id: 7, epoch };
         let places = [at(0, 0), at(0, 500)];
@@ -183,16 +185,16 @@ fn a_message_that_its_client_sent_again_as_another_writer_is_told_and_not_held_a
     assert_eq!(verdict.rounds[0].resent, [at(0, 500)]);
     assert_eq!(verdict.rounds[0].duplicates, []);
 
-    // From one and the same writer a broker must not take it twice.
+    // With the same producer ID and epoch, the broker must deduplicate the message.
     case.readings[1].writers = writers([3, 3]);
-    case.is_only("reading 2: 1 messages are duplicated: 0-500");
-    // Nor is anybody believed who does not tell.
+    case.assert_only_problem("reading 2: 1 messages are duplicated: 0-500");
+    // A duplicate whose producer is unknown also counts against the cluster.
     case.readings[1].writers.remove(&at(0, 0));
-    case.is_only("reading 2: 1 messages are duplicated: 0-500");
+    case.assert_only_problem("reading 2: 1 messages are duplicated: 0-500");
 }
 
 #[test]
-fn a_record_that_tells_another_offset_is_reported() {
+fn ack_with_wrong_offset_is_reported_as_loss() {
     let mut case = Case::good();
     for entry in &mut case.record.entries {
         if let LoadRecordEntry::Ack { o, s: 299, .. } = entry {
@@ -210,7 +212,7 @@ fn a_record_that_tells_another_offset_is_reported() {
 }
 
 #[test]
-fn two_messages_at_one_place_are_reported() {
+fn two_acks_for_one_offset_are_reported() {
     let mut case = Case::good();
     let (sent, at) = (BEGAN, BEGAN + 29_000);
     let again = LoadRecordEntry::Ack {
@@ -239,7 +241,9 @@ fn too_few_acknowledgements_in_a_phase_prove_nothing() {
     let quiet = |p: i32, at: u64| p == 1 && during(at);
     let case =
         Case::good().without(|e| matches!(e, LoadRecordEntry::Ack { p, at, .. } if quiet(*p, *at)));
-    case.is_only("during: a partition acknowledged only 0 messages; the check needs 40");
+    case.assert_only_problem(
+        "during: a partition acknowledged only 0 messages; the check needs 40",
+    );
     let stalls = Case {
         stalls: true,
         ..case
@@ -251,7 +255,7 @@ fn too_few_acknowledgements_in_a_phase_prove_nothing() {
 }
 
 #[test]
-fn a_producer_that_does_not_go_on_is_reported_with_its_pause() {
+fn stalled_producer_is_reported_with_its_pause() {
     let mut case =
         Case::good().without(|e| e.time_ms() > WINDOW.from && e.time_ms() < BEGAN + 30_000);
     case.stalls = true;
@@ -277,16 +281,16 @@ fn a_load_that_ended_before_the_fault_did_is_reported() {
 }
 
 #[test]
-fn a_reader_that_stands_still_is_reported() {
+fn stalled_reader_is_reported() {
     let late = |at: u64| at >= WINDOW.to;
     let case = Case::good().without(|e| matches!(e, LoadRecordEntry::Read { at, .. } if late(*at)));
-    case.is_only("after: the consumer read nothing");
+    case.assert_only_problem("after: the consumer read nothing");
 }
 
 #[test]
-fn a_reader_that_was_not_given_a_message_is_reported() {
+fn message_skipped_by_reader_is_reported() {
     let case = Case::good().without(|e| matches!(e, LoadRecordEntry::Read { s: Some(44), .. }));
-    case.is_only("the consumer did not get 1 acknowledged messages: 0-22");
+    case.assert_only_problem("the consumer did not get 1 acknowledged messages: 0-22");
 }
 
 #[test]
@@ -305,13 +309,13 @@ fn a_replica_that_did_not_lead_is_reported() {
 }
 
 #[test]
-fn a_reading_that_did_not_come_to_its_end_is_reported() {
+fn incomplete_read_is_reported() {
     let mut case = Case::good();
     case.readings[0]
         .trouble
         .push("partition 1 begins at offset 5".to_owned());
-    case.is_only("reading 1: partition 1 begins at offset 5");
-    // What was not read is not called lost; what was read before is still compared.
+    case.assert_only_problem("reading 1: partition 1 begins at offset 5");
+    // Unread messages do not count as lost; fully read partitions are still compared.
     case.readings[0].unread.insert(1);
     case.readings[0].found.remove(&at(1, 149));
     assert_eq!(
@@ -326,7 +330,7 @@ fn a_reading_that_did_not_come_to_its_end_is_reported() {
 }
 
 #[test]
-fn a_message_that_was_given_up_may_be_there_or_not() {
+fn unacknowledged_message_may_be_present_or_absent() {
     let mut case = Case::good();
     let (sent, at) = (BEGAN, BEGAN + 15_000);
     for (s, why) in [(400, "timed out"), (401, "timed out"), (402, "refused")] {
@@ -358,7 +362,7 @@ fn a_message_that_was_given_up_may_be_there_or_not() {
 }
 
 #[test]
-fn a_topic_under_which_something_may_be_lost_is_reported() {
+fn lossy_topic_configs_are_reported() {
     let good = settings::required_settings(3);
     assert_eq!(settings::unsuitable_settings(&good, 3), [""; 0]);
     let with = |key: &str, value: &str| {
@@ -380,8 +384,9 @@ fn a_topic_under_which_something_may_be_lost_is_reported() {
     assert_eq!(settings::unsuitable_settings(&BTreeMap::new(), 3).len(), 5);
 }
 
-/// One message of the good case, acknowledged without an offset (`DUPLICATE_SEQUENCE_NUMBER` after a lost answer).
-fn untold(mut case: Case, sequence: u64) -> Case {
+/// Removes the offset from one message's acknowledgement, as `DUPLICATE_SEQUENCE_NUMBER` does after
+/// a lost response.
+fn ack_without_offset(mut case: Case, sequence: u64) -> Case {
     for entry in &mut case.record.entries {
         match entry {
             LoadRecordEntry::Ack { o, s, .. } if *s == sequence => *o = -1001,
@@ -392,18 +397,18 @@ fn untold(mut case: Case, sequence: u64) -> Case {
 }
 
 #[test]
-fn a_message_that_was_acknowledged_without_an_offset_is_looked_for_in_its_partition() {
-    let case = untold(untold(Case::good(), 7), 9);
+fn message_acked_without_offset_is_found_in_its_partition() {
+    let case = ack_without_offset(ack_without_offset(Case::good(), 7), 9);
     let verdict = case.judge();
     assert_eq!(verdict.wrong, Vec::<String>::new());
     assert_eq!(verdict.acked, 300);
 }
 
 #[test]
-fn a_message_that_was_acknowledged_without_an_offset_and_is_lost_is_reported() {
-    let mut case = untold(Case::good(), 7);
+fn lost_message_acked_without_offset_is_reported() {
+    let mut case = ack_without_offset(Case::good(), 7);
     case.readings[0].found.remove(&at(1, 3));
-    case.is_only("reading 1: 1 acknowledged messages are lost: 1-3");
+    case.assert_only_problem("reading 1: 1 acknowledged messages are lost: 1-3");
     case.readings[1].found.remove(&at(1, 3));
     let case = case.without(|e| matches!(e, LoadRecordEntry::Read { s: Some(7), .. }));
     let verdict = case.judge();

@@ -169,7 +169,7 @@ fn each_client_finds_every_message_where_the_other_recorded_it() {
 }
 
 #[test]
-fn the_own_client_goes_on_when_the_leader_dies() {
+fn own_client_survives_leader_failure() {
     let cluster = TestCluster::start();
 
     let record = run_load(&cluster.own, || {
@@ -187,7 +187,7 @@ fn the_own_client_goes_on_when_the_leader_dies() {
 }
 
 #[test]
-fn the_own_client_records_refused_messages_and_goes_on_with_a_new_producer() {
+fn own_client_records_rejected_messages_and_replaces_its_producer() {
     let cluster = TestCluster::start();
     cluster.refuse_next_write(RDKafkaRespErr::RD_KAFKA_RESP_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER);
 
@@ -200,9 +200,9 @@ fn the_own_client_records_refused_messages_and_goes_on_with_a_new_producer() {
 }
 
 #[test]
-fn the_own_client_notices_an_acknowledged_message_that_is_not_stored() {
+fn own_client_detects_acknowledged_message_that_was_not_stored() {
     let cluster = TestCluster::start();
-    // This answer confirms a batch, but the simulated broker does not store it.
+    // This error code acknowledges a batch, but the mock broker does not store the batch.
     cluster.refuse_next_write(RDKafkaRespErr::RD_KAFKA_RESP_ERR_DUPLICATE_SEQUENCE_NUMBER);
 
     let record = run_load(&cluster.own, || {});

@@ -47,7 +47,7 @@ fn entries() -> Vec<LoadRecordEntry> {
 }
 
 #[test]
-fn what_is_kept_is_read_again_but_for_a_line_that_was_cut_off() {
+fn record_round_trips_and_ignores_truncated_last_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("record");
     let file = create_record_file(&path, &header()).unwrap();
@@ -88,7 +88,7 @@ fn a_record_of_another_format_is_refused() {
 }
 
 #[test]
-fn a_message_is_known_byte_for_byte() {
+fn any_change_to_a_payload_is_detected() {
     for size in [0, 100, 500] {
         let whole = message_payload("abc", 2, 41, size);
         assert!(whole.len() >= size);

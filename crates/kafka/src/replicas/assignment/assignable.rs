@@ -1,16 +1,16 @@
-//! What an assignment starts from: the brokers, and the partitions with their present replicas.
+//! The input of an assignment: the brokers, and the partitions with their current replicas.
 
 /// A broker as input of the replica assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AssignableBroker {
-    /// Its id.
+    /// The broker's ID.
     pub id: i32,
-    /// Its rack, or its host if it has no rack; `None` if it shares neither with another broker.
-    /// Brokers with the same value can fail together.
+    /// The broker's failure domain: its rack, or its host if it has no rack; `None` if it shares
+    /// neither with another broker. Brokers with the same value can fail together.
     pub unit: Option<String>,
-    /// Whether it must have no replicas in the end.
+    /// Whether the broker is being removed, and must end up without replicas.
     pub leaving: bool,
-    /// Its free disk space in bytes, if known.
+    /// The broker's free disk space in bytes, if known.
     pub free: Option<u64>,
 }
 
@@ -26,11 +26,12 @@ pub struct AssignedPartition {
     pub replicas: Vec<i32>,
     /// The size of one replica in bytes.
     pub bytes: u64,
-    /// How many replicas it should have.
+    /// The partition's desired replication factor.
     pub wanted: usize,
-    /// Whether it has no leader, so that nothing can be copied from it.
+    /// Whether the partition has no leader, so that no new replica can be copied.
     pub offline: bool,
-    /// Whether its replicas are being moved already. It is then only changed if it must be.
+    /// Whether a reassignment of the partition is in progress. It is then only changed if
+    /// necessary.
     pub under_way: bool,
 }
 

@@ -1,12 +1,12 @@
 //! Minimizes the number of copied replicas where single moves can't improve the assignment any
 //! more.
 //!
-//! Brokers are the nodes of a network. A partition that may go from one to another is an edge
-//! between them; it costs a replica copied, nothing, or saves one (when it goes back where it is
-//! now). A hub stands for the loads: taking from a broker that has too many, or giving to one that
-//! has too few, is worth more than all replicas. A choice is best when no cycle in this network is
-//! worth anything (Klein 1967); so such cycles are found (Bellman and Ford) and applied, one after
-//! another, until there is none.
+//! This is minimum-cost flow by cycle canceling. Brokers are the nodes of a network. A replica that
+//! may move from one broker to another is an edge. Its cost is 1 (one more copy), 0, or -1 (the
+//! replica returns to its current broker). A hub node models the loads: relieving an overloaded
+//! broker, or filling an underloaded one, outweighs any number of copies. An assignment is optimal
+//! when the network has no negative cycle (Klein 1967). So negative cycles are found with
+//! Bellman-Ford and applied, until none is left.
 
 use std::ops::RangeInclusive;
 
@@ -16,25 +16,25 @@ use super::state::AssignmentState;
 
 /// The cost of a broker with too many or too few replicas, which exceeds that of any chain of
 /// moves.
-const UNEVEN: i32 = 1_000_000;
-/// How much work is spent on improvements, in pairs of brokers. Clusters of 30 brokers need far
-/// less. One of 200 may end up copying a few replicas too many if racks restrict the moves.
-const WORK: usize = 10_000_000;
+const IMBALANCE_COST: i32 = 1_000_000;
+/// The work budget for improvements, in pairs of brokers. Clusters of 30 brokers need far less. A
+/// cluster of 200 may end up copying a few replicas too many if racks restrict the moves.
+const WORK_BUDGET: usize = 10_000_000;
 
 /// Moves replicas along cycles of brokers as long as this evens out loads or saves copies.
 /// Stops early in large clusters, after a fixed amount of work.
 pub(super) fn improve_assignment(assignment: &mut AssignmentState<'_>, edges: Option<ShiftEdges>) {
-    let (least, most) = assignment.even_loads();
-    let even =
-        (0..assignment.ids.len()).all(|slot| (least..=most).contains(&assignment.load_of(slot)));
-    if even && assignment.copied_count() <= min_replicas_to_copy(assignment, least) {
+    let (min_load, max_load) = assignment.even_loads();
+    let even = (0..assignment.ids.len())
+        .all(|slot| (min_load..=max_load).contains(&assignment.load_of(slot)));
+    if even && assignment.copied_count() <= min_replicas_to_copy(assignment, min_load) {
         return;
     }
 
     let mut edges = edges.unwrap_or_else(|| ShiftEdges::new(assignment));
-    let rounds = (WORK / (edges.brokers * edges.brokers).max(1)).max(1);
+    let rounds = (WORK_BUDGET / (edges.brokers * edges.brokers).max(1)).max(1);
     for _ in 0..rounds {
-        let Some(cycle) = find_saving_cycle(assignment, &edges, &(least..=most)) else {
+        let Some(cycle) = find_saving_cycle(assignment, &edges, &(min_load..=max_load)) else {
             return;
         };
         if !apply_cycle(assignment, &mut edges, &cycle) {
@@ -44,7 +44,7 @@ pub(super) fn improve_assignment(assignment: &mut AssignmentState<'_>, edges: Op
 }
 
 /// Returns a lower bound for the number of replicas that any even assignment has to copy.
-fn min_replicas_to_copy(assignment: &AssignmentState<'_>, least: usize) -> usize {
+fn min_replicas_to_copy(assignment: &AssignmentState<'_>, min_load: usize) -> usize {
     let mut have = vec![0_usize; assignment.ids.len()];
     let mut lacking = 0;
     for part in &assignment.parts {
@@ -57,8 +57,8 @@ fn min_replicas_to_copy(assignment: &AssignmentState<'_>, least: usize) -> usize
 
     have.sort_unstable_by(|a, b| b.cmp(a));
     let total: usize = assignment.held.iter().map(Vec::len).sum();
-    let more = total - least * assignment.ids.len();
-    let target_load = |n: usize| least + usize::from(n < more);
+    let more = total - min_load * assignment.ids.len();
+    let target_load = |n: usize| min_load + usize::from(n < more);
     let missing = have.iter().enumerate();
     let missing: usize = missing
         .map(|(n, have)| target_load(n).saturating_sub(*have))
@@ -76,29 +76,29 @@ fn edge_cost(
     from: usize,
     to: usize,
 ) -> Option<i32> {
-    let least = *even_loads.start();
-    let most = *even_loads.end();
+    let min_load = *even_loads.start();
+    let max_load = *even_loads.end();
     let hub = edges.brokers;
     if from == hub {
         let load = assignment.load_of(to);
-        let giving = if load > most {
-            -UNEVEN
-        } else if load > least {
+        let giving = if load > max_load {
+            -IMBALANCE_COST
+        } else if load > min_load {
             0
         } else {
-            UNEVEN
+            IMBALANCE_COST
         };
         return Some(giving);
     }
 
     if to == hub {
         let load = assignment.load_of(from);
-        let taking = if load < least {
-            -UNEVEN
-        } else if load < most {
+        let taking = if load < min_load {
+            -IMBALANCE_COST
+        } else if load < max_load {
             0
         } else {
-            UNEVEN
+            IMBALANCE_COST
         };
         return Some(taking);
     }
@@ -120,9 +120,9 @@ fn find_saving_cycle(
         }
     }
 
-    // Bellman and Ford, from all nodes at once.
+    // Bellman-Ford, with every node as a source.
     let mut distance = vec![0; nodes];
-    let mut before = vec![usize::MAX; nodes];
+    let mut predecessors = vec![usize::MAX; nodes];
     for _ in 0..=nodes {
         let mut changed = false;
         for from in 0..nodes {
@@ -132,13 +132,13 @@ fn find_saving_cycle(
                 };
                 if distance[from] + cost < distance[to] {
                     distance[to] = distance[from] + cost;
-                    before[to] = from;
+                    predecessors[to] = from;
                     changed = true;
                 }
             }
         }
 
-        if let Some(cycle) = cycle_among_predecessors(&before) {
+        if let Some(cycle) = cycle_among_predecessors(&predecessors) {
             return Some(cycle);
         }
         if !changed {
@@ -150,21 +150,21 @@ fn find_saving_cycle(
 
 /// Finds a cycle by following the predecessors of nodes; `None` if there is none. Such a cycle has
 /// a negative cost.
-fn cycle_among_predecessors(before: &[usize]) -> Option<Vec<usize>> {
-    let mut seen = vec![usize::MAX; before.len()];
-    for start in 0..before.len() {
+fn cycle_among_predecessors(predecessors: &[usize]) -> Option<Vec<usize>> {
+    let mut seen = vec![usize::MAX; predecessors.len()];
+    for start in 0..predecessors.len() {
         let mut at = start;
         while at != usize::MAX && seen[at] == usize::MAX {
             seen[at] = start;
-            at = before[at];
+            at = predecessors[at];
         }
         if at != usize::MAX && seen[at] == start {
             let first = at;
             let mut found = vec![first];
-            at = before[at];
+            at = predecessors[at];
             while at != first {
                 found.push(at);
-                at = before[at];
+                at = predecessors[at];
             }
             found.reverse();
             return Some(found);
@@ -173,7 +173,7 @@ fn cycle_among_predecessors(before: &[usize]) -> Option<Vec<usize>> {
     None
 }
 
-/// Moves a replica between each two brokers of a cycle; if one can't be moved, undoes all and
+/// Moves a replica along each edge of a cycle. If a move is impossible, undoes all moves and
 /// returns `false`.
 fn apply_cycle(
     assignment: &mut AssignmentState<'_>,

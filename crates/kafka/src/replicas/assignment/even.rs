@@ -6,15 +6,15 @@ use std::cmp::Reverse;
 use super::shift_edges::{ReplicaShift, ShiftEdges};
 use super::state::AssignmentState;
 
-/// How many partitions of a broker are compared to find the best to move. Of more, a sample is
-/// used.
-const SAMPLE: usize = 64;
+/// How many of a broker's partitions are compared to find the best one to move. If the broker has
+/// more, they are sampled.
+const MAX_SAMPLE_SIZE: usize = 64;
 
 /// Moves replicas from full to empty brokers until loads are even or none can move; updates `edges`
 /// if it is given. Unless racks restrict the moves, this copies as few replicas as possible.
 pub(super) fn even_out_loads(assignment: &mut AssignmentState<'_>, edges: &mut Option<ShiftEdges>) {
-    let (least, most) = assignment.even_loads();
-    while let Some(shift) = next_shift(assignment, edges.as_ref(), least, most) {
+    let (min_load, max_load) = assignment.even_loads();
+    while let Some(shift) = next_shift(assignment, edges.as_ref(), min_load, max_load) {
         match edges {
             Some(edges) => edges.apply_shift(assignment, shift),
             None => {
@@ -25,13 +25,13 @@ pub(super) fn even_out_loads(assignment: &mut AssignmentState<'_>, edges: &mut O
     }
 }
 
-/// Returns a replica move that brings brokers' replica counts closer to `least..=most`; `None` if
-/// none would help.
+/// Returns a replica move that brings brokers' replica counts closer to `min_load..=max_load`;
+/// `None` if no move would help.
 fn next_shift(
     assignment: &AssignmentState<'_>,
     edges: Option<&ShiftEdges>,
-    least: usize,
-    most: usize,
+    min_load: usize,
+    max_load: usize,
 ) -> Option<ReplicaShift> {
     let sort_key = |slot: &usize| {
         let load = assignment.load_of(*slot);
@@ -40,13 +40,13 @@ fn next_shift(
     let can_move =
         |from: usize, to: usize| edges.is_none_or(|e| e.cheapest_cost(from, to).is_some());
 
-    // Nearly always the first and the last do: they are found without sorting.
+    // The fullest and the emptiest broker nearly always work, and are found without sorting.
     let mut order: Vec<usize> = (0..assignment.ids.len()).collect();
     let first = order.iter().copied().min_by_key(sort_key)?;
     let last = order.iter().copied().max_by_key(sort_key)?;
     let full = assignment.load_of(first);
     let empty = assignment.load_of(last);
-    if full <= most && empty >= least {
+    if full <= max_load && empty >= min_load {
         return None;
     }
     if full >= empty + 2
@@ -65,7 +65,7 @@ fn next_shift(
         for to in order.iter().rev() {
             let full = assignment.load_of(*from);
             let empty = assignment.load_of(*to);
-            let helps = full > most && empty < most || full > least && empty < least;
+            let helps = full > max_load && empty < max_load || full > min_load && empty < min_load;
             if !helps || full < empty + 2 {
                 break;
             }
@@ -97,8 +97,8 @@ pub(super) struct ShiftRestriction<'a> {
 /// Returns the index of the best partition to move from slot `from` to slot `to`; `None` if none
 /// can be moved.
 ///
-/// The cheapest move wins, then the one that spreads replicas over more racks, then the topic that
-/// is spread worst, then what evens out the bytes.
+/// Moves are ranked by cost, then by whether they spread replicas over more racks, then by how
+/// unevenly the topic is spread, then by how well they balance the bytes.
 pub(super) fn best_shift(
     assignment: &AssignmentState<'_>,
     from: usize,
@@ -118,17 +118,23 @@ pub(super) fn best_shift(
         }
         let part = &assignment.parts[n];
         let topic = &assignment.of_topic[part.topic];
-        let parted = assignment.shares_unit(n, from, Some(from))
+        let spreads_racks = assignment.shares_unit(n, from, Some(from))
             && !assignment.shares_unit(n, to, Some(from));
-        let worse = i64::from(topic[to]) - i64::from(topic[from]);
-        Some((cost, !parted, worse, part.given.bytes.abs_diff(ideal), n))
+        let topic_skew = i64::from(topic[to]) - i64::from(topic[from]);
+        Some((
+            cost,
+            !spreads_racks,
+            topic_skew,
+            part.given.bytes.abs_diff(ideal),
+            n,
+        ))
     };
 
     let held_partitions = &assignment.held[from];
-    if restriction.is_none() && held_partitions.len() > SAMPLE {
+    if restriction.is_none() && held_partitions.len() > MAX_SAMPLE_SIZE {
         let sample = held_partitions
             .iter()
-            .step_by(held_partitions.len().div_ceil(SAMPLE));
+            .step_by(held_partitions.len().div_ceil(MAX_SAMPLE_SIZE));
         if let Some((.., n)) = sample.filter_map(|n| rank_move(*n)).min() {
             return Some(n);
         }

@@ -40,22 +40,24 @@ fn hand_over_leaderships(
 ) -> bool {
     let mut open: Vec<usize> = (0..count.len()).collect();
     let mut changed = false;
-    while let Some(place) = (0..open.len()).max_by_key(|i| (count[open[*i]], Reverse(open[*i]))) {
-        let Some(path) = shortest_handover(lists, led, count, open[place]) else {
-            open.swap_remove(place);
+    while let Some(position) = (0..open.len()).max_by_key(|i| (count[open[*i]], Reverse(open[*i])))
+    {
+        let Some(path) = shortest_handover(lists, led, count, open[position]) else {
+            open.swap_remove(position);
             continue;
         };
 
         for step in &path {
             let list = &mut lists[step.partition];
-            if let Some(place) = list.iter().position(|slot| *slot == step.to) {
-                list.swap(0, place);
+            if let Some(position) = list.iter().position(|slot| *slot == step.to) {
+                list.swap(0, position);
             }
             led[step.from].retain(|partition| *partition != step.partition);
             led[step.to].push(step.partition);
         }
 
-        // The brokers within the chain each give one leadership and get one.
+        // Only the ends of the chain change: each broker in between loses one leadership and gains
+        // one.
         if let (Some(first), Some(last)) = (path.last(), path.first()) {
             count[first.from] -= 1;
             count[last.to] += 1;
@@ -80,17 +82,17 @@ fn shortest_handover(
     count: &[usize],
     from: usize,
 ) -> Option<Vec<Handover>> {
-    let mut came: Vec<Option<(usize, usize)>> = vec![None; count.len()];
+    let mut predecessors: Vec<Option<(usize, usize)>> = vec![None; count.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(at) = queue.pop_front() {
         for n in &led[at] {
             for next in &lists[*n][1..] {
-                if *next == from || came[*next].is_some() {
+                if *next == from || predecessors[*next].is_some() {
                     continue;
                 }
-                came[*next] = Some((*n, at));
+                predecessors[*next] = Some((*n, at));
                 if count[*next] + 2 <= count[from] {
-                    return Some(trace_chain(&came, from, *next));
+                    return Some(trace_chain(&predecessors, from, *next));
                 }
                 queue.push_back(*next);
             }
@@ -99,11 +101,11 @@ fn shortest_handover(
     None
 }
 
-fn trace_chain(came: &[Option<(usize, usize)>], from: usize, to: usize) -> Vec<Handover> {
+fn trace_chain(predecessors: &[Option<(usize, usize)>], from: usize, to: usize) -> Vec<Handover> {
     let mut steps = Vec::new();
     let mut at = to;
     while at != from {
-        let Some((partition, before)) = came[at] else {
+        let Some((partition, before)) = predecessors[at] else {
             break;
         };
         steps.push(Handover {

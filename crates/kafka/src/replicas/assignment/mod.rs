@@ -1,26 +1,24 @@
 //! Assigns replicas to brokers when brokers join or leave, or a topic's replication factor changes.
 //! Pure.
 //!
-//! What is chosen is, for each partition, the set of brokers that hold it. Among all choices that
-//! keep the rules (below) one is taken that copies the fewest replicas; it is found as a flow of
-//! least cost ([`cycles`]), not by rules of thumb. Which partitions these are is decided by the
-//! spread of topics, then of bytes.
+//! The result is the set of brokers of each partition. Among all assignments that satisfy the rules
+//! below, one that copies the fewest replicas is chosen. It is computed as a minimum-cost flow
+//! ([`cycles`]), not by heuristics. Ties are broken by the spread of topics, then of bytes.
 //!
-//! Rules, the first ones first:
-//! 1. A partition has as many replicas as wanted, each on another broker that stays.
-//! 2. Replicas are in as many failure units (racks, or hosts where no rack is named) as there are,
-//!    when loads are balanced; otherwise in no fewer than before: else nothing is moved.
-//! 3. When loads are balanced, every broker holds the floor or the ceiling of replicas / brokers.
-//! 4. As few replicas as possible are copied. Where nothing leaves and no replication factor
-//!    changes, and units do not matter, that is the sum over all brokers of max(0, target -
-//!    current).
-//! 5. A replica that stays keeps its place in the list, so that leaders stay. Then leaders are
-//!    balanced by changing the order alone, which copies nothing.
+//! The rules, by priority:
+//! 1. A partition has its desired number of replicas, each on a different broker that stays.
+//! 2. When balancing, replicas span as many failure domains ("units": racks, or hosts without a
+//!    rack) as possible. Otherwise they span no fewer than before; if they can't, nothing is moved.
+//! 3. When balancing, every broker holds the floor or the ceiling of replicas / brokers.
+//! 4. As few replicas as possible are copied. If no broker leaves, no replication factor changes,
+//!    and units do not matter, that is the sum over all brokers of max(0, target - current).
+//! 5. A replica that stays keeps its position in the list, so that leaders stay. Then leaders are
+//!    balanced by reordering alone, which copies nothing.
 //!
-//! Rule 4 is exact wherever a partition's replicas have to be in units of their own, or units do
-//! not matter. For partitions with more replicas than there are units it may miss the least number:
-//! then the network is no plain flow any more; the tests measure how often, against every choice
-//! there is. In clusters of hundreds of brokers the search for better choices ends after a while.
+//! Rule 4 is exact if each of a partition's replicas must be in a different unit, or if units do
+//! not matter. For partitions with more replicas than units it may miss the minimum, since the
+//! problem is then no plain flow; the tests measure how often, by exhaustive search. In clusters of
+//! hundreds of brokers, the search for improvements stops when its work budget is spent.
 
 mod assignable;
 mod cycles;
@@ -33,7 +31,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-use sdtd_plan_model::service_change::MovedPartition;
+use sdtd_plan_model::MovedPartition;
 
 pub use assignable::{AssignableBroker, AssignedPartition, AssignmentGoal};
 pub use obstacle::{MoveObstacle, disk_space_obstacles};
@@ -56,7 +54,7 @@ pub struct AssignmentOutcome {
 /// depend on the order of the input.
 ///
 /// # Errors
-/// Every [`MoveObstacle`] at once, such as too few brokers or too little disk space.
+/// All [`MoveObstacle`]s together, such as too few brokers or too little disk space.
 pub fn assign_replicas(
     brokers: &[AssignableBroker],
     partitions: &[AssignedPartition],

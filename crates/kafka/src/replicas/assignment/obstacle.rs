@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan_model::service_change::MovedPartition;
+use sdtd_plan_model::MovedPartition;
 
 use super::assignable::{AssignableBroker, AssignedPartition};
 
 /// How many topics or partitions are listed in one line.
-const NAMED: usize = 5;
+const MAX_LISTED_NAMES: usize = 5;
 
 /// Why replicas can't be assigned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,9 +45,9 @@ pub enum MoveObstacle {
     NoRoom {
         /// The broker.
         broker: i32,
-        /// Its free disk space in bytes.
+        /// The broker's free disk space in bytes.
         free: u64,
-        /// The size of its new replicas in bytes.
+        /// The size of the broker's new replicas in bytes.
         incoming: u64,
     },
     /// Partitions have no leader, so that nothing can be copied from them.
@@ -92,7 +92,7 @@ impl MoveObstacle {
 }
 
 fn name_first(all: &[String]) -> String {
-    join_first(all.iter().cloned(), NAMED, ", ")
+    join_first(all.iter().cloned(), MAX_LISTED_NAMES, ", ")
 }
 
 /// Finds the obstacles that are known before assigning replicas: too few brokers or racks, and
@@ -142,12 +142,12 @@ fn topics_above<'a>(
 ) -> Vec<String> {
     let mut topics: BTreeMap<&str, usize> = BTreeMap::new();
     for (p, count) in counts.filter(|(_, count)| *count > remain) {
-        let most = topics.entry(&p.topic).or_default();
-        *most = count.max(*most);
+        let max = topics.entry(&p.topic).or_default();
+        *max = count.max(*max);
     }
     topics
         .into_iter()
-        .map(|(topic, most)| format!("{topic} ({most})"))
+        .map(|(topic, max)| format!("{topic} ({max})"))
         .collect()
 }
 
@@ -193,7 +193,7 @@ pub(super) fn incoming_bytes(moves: &[MovedPartition]) -> BTreeMap<i32, u64> {
 }
 
 /// Returns an obstacle for each broker whose free disk space is known and less than 120 % of its
-/// incoming bytes. Producers write more in the meantime.
+/// incoming bytes. The margin covers what producers write during the move.
 pub fn disk_space_obstacles(
     brokers: &[AssignableBroker],
     incoming: &BTreeMap<i32, u64>,

@@ -1,9 +1,9 @@
-//! Which partitions could go from one broker to another, counted by what that costs.
+//! Counts the replica moves that are possible between each pair of brokers, by cost.
 
 use super::state::AssignmentState;
 
 /// How many different costs a move can have: -1, 0 and 1.
-const COSTS: usize = 3;
+const COST_LEVELS: usize = 3;
 
 /// A move of one partition's replica from one broker to another, during an assignment; all are
 /// given by index.
@@ -17,18 +17,18 @@ pub(super) struct ReplicaShift {
 /// Whether a partition's possible moves are added to the counts or subtracted from them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CountChange {
-    /// They are added.
+    /// Add the moves to the counts.
     Add,
-    /// They are subtracted.
+    /// Subtract the moves from the counts.
     Subtract,
 }
 
 /// Whether the scratch marks of racks or hosts are set or cleared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnitMark {
-    /// They are set.
+    /// Set the marks.
     Set,
-    /// They are cleared.
+    /// Clear the marks.
     Clear,
 }
 
@@ -54,7 +54,7 @@ impl ShiftEdges {
         let brokers = assignment.ids.len();
         let mut edges = Self {
             brokers,
-            counts: vec![0; brokers * brokers * COSTS],
+            counts: vec![0; brokers * brokers * COST_LEVELS],
             marks: vec![0; brokers],
             others: vec![false; assignment.units],
         };
@@ -64,9 +64,9 @@ impl ShiftEdges {
         edges
     }
 
-    /// Adds the possible moves of one partition's replicas to the counts, or subtracts them. It
-    /// does the same as [`AssignmentState::shift_cost`] for all brokers at once: large clusters
-    /// spend their time here.
+    /// Adds the possible moves of one partition's replicas to the counts, or subtracts them.
+    /// Equivalent to [`AssignmentState::shift_cost`] for all brokers in one pass, since this is the
+    /// hot path in large clusters.
     fn count_possible_moves(
         &mut self,
         assignment: &AssignmentState<'_>,
@@ -97,7 +97,7 @@ impl ShiftEdges {
                 if mark & CHOSEN != 0 || bound && *unit != own_unit && self.others[*unit] {
                     continue;
                 }
-                let at = base + to * COSTS + usize::from(mark & HAD == 0) + 1 - saved;
+                let at = base + to * COST_LEVELS + usize::from(mark & HAD == 0) + 1 - saved;
                 if change == CountChange::Add {
                     self.counts[at] += 1;
                 } else {
@@ -130,14 +130,14 @@ impl ShiftEdges {
 
     /// Returns the index at which the counts for a pair of brokers begin.
     fn index_of(&self, from: usize, to: usize) -> usize {
-        (from * self.brokers + to) * COSTS
+        (from * self.brokers + to) * COST_LEVELS
     }
 
     /// Returns the lowest cost (-1 to 1 replicas to copy) of moving a replica between two brokers;
     /// `None` if none can.
     pub(super) fn cheapest_cost(&self, from: usize, to: usize) -> Option<i32> {
         let at = self.index_of(from, to);
-        let counts = &self.counts[at..at + COSTS];
+        let counts = &self.counts[at..at + COST_LEVELS];
         let costs = [-1, 0, 1];
         costs
             .into_iter()

@@ -12,9 +12,9 @@ pub(super) struct PartitionAssignment<'a> {
     pub(super) old: Vec<Option<usize>>,
     /// The brokers that will have a replica.
     pub(super) chosen: Vec<usize>,
-    /// Over how many racks or hosts its replicas must be spread at least.
+    /// The minimum number of racks or hosts that the partition's replicas must span.
     pub(super) units: usize,
-    /// The index of its topic.
+    /// The index of the partition's topic.
     pub(super) topic: usize,
 }
 
@@ -224,8 +224,8 @@ fn unit_name(broker: &AssignableBroker) -> String {
     }
 }
 
-/// Numbers items so that equal ones get the same number. Returns how many numbers there are, and
-/// each item's.
+/// Numbers items so that equal items get the same number. Returns the count of distinct items, and
+/// each item's number.
 fn number_distinct<T: Ord>(names: impl Iterator<Item = T>) -> (usize, Vec<usize>) {
     let mut known = BTreeMap::new();
     let numbers = names

@@ -1,4 +1,4 @@
-//! Ten thousand random clusters, each against an answer that was found another way.
+//! Property tests on thousands of random clusters, checked against independently computed results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,16 +42,17 @@ fn brokers(rng: &mut Rng, kind: Kind) -> Vec<AssignableBroker> {
     brokers
 }
 
-/// Topics on some of the brokers, so that others are joining.
+/// Returns random topics on only some of the brokers, so that the other brokers are joining.
 fn partitions(rng: &mut Rng, brokers: &[AssignableBroker], kind: Kind) -> Vec<AssignedPartition> {
     let staying = brokers.iter().filter(|b| !b.leaving).count();
     let old = 1 + rng.usize(..brokers.len());
     let mut all = Vec::new();
     for topic in 0..1 + rng.usize(..4) {
         let copies = 1 + rng.usize(..old.min(staying).min(4));
-        let wanted = match kind.copies && rng.u8(..100) < 40 {
-            true => 1 + rng.usize(..staying.min(4)),
-            false => copies,
+        let wanted = if kind.copies && rng.u8(..100) < 40 {
+            1 + rng.usize(..staying.min(4))
+        } else {
+            copies
         };
         for index in 0..1 + rng.usize(..8) {
             let mut ids: Vec<i32> = brokers.iter().take(old).map(|b| b.id).collect();
@@ -69,14 +70,14 @@ fn partitions(rng: &mut Rng, brokers: &[AssignableBroker], kind: Kind) -> Vec<As
     all
 }
 
-/// The layout after it.
+/// Returns the partitions after the outcome's moves.
 fn after(partitions: &[AssignedPartition], outcome: &AssignmentOutcome) -> Vec<AssignedPartition> {
     let mut all = partitions.to_vec();
     for moved in &outcome.moves {
-        let it = all
+        let partition = all
             .iter_mut()
             .find(|p| p.topic == moved.topic && p.index == moved.index);
-        it.unwrap().replicas.clone_from(&moved.to);
+        partition.unwrap().replicas.clone_from(&moved.to);
     }
     all
 }
@@ -107,8 +108,8 @@ fn loads(brokers: &[AssignableBroker], partitions: &[AssignedPartition]) -> Vec<
     staying(brokers).iter().map(held).collect()
 }
 
-/// What holds whatever is asked.
-fn hold_the_rules(
+/// Asserts the rules that every assignment must satisfy.
+fn assert_invariants(
     brokers: &[AssignableBroker],
     before: &[AssignedPartition],
     after: &[AssignedPartition],
@@ -132,9 +133,13 @@ fn hold_the_rules(
             new.replicas.iter().all(|id| staying.contains(id)),
             "{name}: on one that leaves"
         );
-        let told = brokers.iter().all(|b| b.unit.is_some());
+        let all_have_units = brokers.iter().all(|b| b.unit.is_some());
         let kept = units(brokers, &old.replicas).min(old.wanted);
-        let kept = if told { kept } else { kept.min(all_units) };
+        let kept = if all_have_units {
+            kept
+        } else {
+            kept.min(all_units)
+        };
         assert!(units(brokers, &new.replicas) >= kept, "{name}: fewer units");
         if even {
             let best = old.wanted.min(all_units);
@@ -153,16 +158,17 @@ fn min_replicas_to_copy(brokers: &[AssignableBroker], before: &[AssignedPartitio
     loads.iter().enumerate().map(missing).sum()
 }
 
-/// What is decided; nothing where copies could no longer be in as many racks as they are, and only there.
-fn decided(
+/// Returns the assignment. Returns `None` if replicas could no longer span as many racks as now,
+/// and asserts that the assignment fails in exactly that case.
+fn try_assign(
     brokers: &[AssignableBroker],
     before: &[AssignedPartition],
     even: bool,
 ) -> Option<AssignmentOutcome> {
     let left = units(brokers, &staying(brokers));
     let lost = |p: &AssignedPartition| units(brokers, &p.replicas).min(p.wanted) > left;
-    let told = brokers.iter().all(|b| b.unit.is_some());
-    let lost = told && before.iter().any(lost);
+    let all_have_units = brokers.iter().all(|b| b.unit.is_some());
+    let lost = all_have_units && before.iter().any(lost);
     let goal = if even {
         AssignmentGoal::Balance
     } else {
@@ -194,12 +200,12 @@ fn even_out(
     let (brokers, before, outcome) = loop {
         let brokers = brokers(rng, kind);
         let before = partitions(rng, &brokers, kind);
-        if let Some(outcome) = decided(&brokers, &before, true) {
+        if let Some(outcome) = try_assign(&brokers, &before, true) {
             break (brokers, before, outcome);
         }
     };
     let after = after(&before, &outcome);
-    hold_the_rules(&brokers, &before, &after, true);
+    assert_invariants(&brokers, &before, &after, true);
     let again = assign_replicas(&brokers, &after, AssignmentGoal::Balance).unwrap();
     assert_eq!(
         again,
@@ -210,7 +216,7 @@ fn even_out(
 }
 
 #[test]
-fn growing_moves_the_lower_bound_and_no_replica_more() {
+fn scale_out_copies_exactly_the_lower_bound() {
     let mut rng = seeded_rng();
     let kind = Kind {
         units: false,
@@ -229,7 +235,7 @@ fn growing_moves_the_lower_bound_and_no_replica_more() {
 
 #[test]
 #[ignore = "slow"]
-fn whatever_changes_moves_as_few_as_an_exact_solver_does() {
+fn copy_count_matches_exact_solver() {
     let mut rng = seeded_rng();
     for n in 0..10_000 {
         let kind = Kind {
@@ -238,14 +244,14 @@ fn whatever_changes_moves_as_few_as_an_exact_solver_does() {
             copies: n % 3 != 0,
         };
         let (brokers, before, outcome) = even_out(&mut rng, kind);
-        let best = exact::fewest(&brokers, &before).unwrap();
+        let best = exact::min_cost_flow(&brokers, &before).unwrap();
         assert_eq!(outcome.replicas, best.0, "{brokers:?}\n{before:?}");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn with_units_as_few_move_as_an_exact_solver_moves() {
+fn copy_count_with_racks_matches_exact_solver() {
     let mut rng = seeded_rng();
     let mut compared = 0;
     for n in 0..10_000 {
@@ -255,7 +261,7 @@ fn with_units_as_few_move_as_an_exact_solver_moves() {
             copies: n % 3 != 0,
         };
         let (brokers, before, outcome) = even_out(&mut rng, kind);
-        let Some((moved, uneven)) = exact::fewest(&brokers, &before) else {
+        let Some((moved, uneven)) = exact::min_cost_flow(&brokers, &before) else {
             continue;
         };
         compared += 1;
@@ -270,9 +276,10 @@ fn with_units_as_few_move_as_an_exact_solver_moves() {
     assert!(compared > 3000, "{compared}");
 }
 
-/// More copies than units: no flow any more. Against every choice there is, on clusters of a few brokers.
+/// With more replicas than units the problem is no plain flow, so this compares with an exhaustive
+/// search on small clusters.
 #[test]
-fn with_more_copies_than_units_the_gap_is_small() {
+fn more_replicas_than_racks_is_nearly_optimal() {
     let mut rng = seeded_rng();
     let kind = Kind {
         units: true,
@@ -284,15 +291,15 @@ fn with_more_copies_than_units_the_gap_is_small() {
         let brokers = brokers(&mut rng, kind);
         let mut before = partitions(&mut rng, &brokers, kind);
         before.truncate(4);
-        if brokers.len() > 5 || exact::fewest(&brokers, &before).is_some() {
+        if brokers.len() > 5 || exact::min_cost_flow(&brokers, &before).is_some() {
             continue;
         }
-        let Some(outcome) = decided(&brokers, &before, true) else {
+        let Some(outcome) = try_assign(&brokers, &before, true) else {
             continue;
         };
         compared += 1;
         let loads = loads(&brokers, &after(&before, &outcome));
-        let best = exact::tried(&brokers, &before);
+        let best = exact::exhaustive_search(&brokers, &before);
         let got = (exact::uneven(&loads), outcome.replicas);
         assert!(got >= best, "{brokers:?}\n{before:?}");
         uneven += usize::from(got.0 > best.0);
@@ -305,7 +312,7 @@ fn with_more_copies_than_units_the_gap_is_small() {
 }
 
 #[test]
-fn only_what_must_be_done_is_done() {
+fn necessary_moves_goal_makes_no_other_moves() {
     let mut rng = seeded_rng();
     for n in 0..10_000 {
         let kind = Kind {
@@ -315,18 +322,19 @@ fn only_what_must_be_done_is_done() {
         };
         let brokers = brokers(&mut rng, kind);
         let before = partitions(&mut rng, &brokers, kind);
-        let Some(outcome) = decided(&brokers, &before, false) else {
+        let Some(outcome) = try_assign(&brokers, &before, false) else {
             continue;
         };
         let after = after(&before, &outcome);
-        hold_the_rules(&brokers, &before, &after, false);
+        assert_invariants(&brokers, &before, &after, false);
         let staying = staying(&brokers);
         let must = |p: &AssignedPartition| {
             let stays = p.replicas.iter().filter(|id| staying.contains(id)).count();
             p.wanted.saturating_sub(stays)
         };
         let must: usize = before.iter().map(must).sum();
-        // Where copies are dropped, those that stay may have to move apart.
+        // If the replication factor is lowered, the remaining replicas may have to move to other
+        // racks.
         let apart = if kind.copies && kind.units {
             before.len()
         } else {
@@ -346,7 +354,7 @@ fn only_what_must_be_done_is_done() {
 }
 
 #[test]
-fn the_order_of_what_is_given_does_not_matter() {
+fn input_order_does_not_matter() {
     let mut rng = seeded_rng();
     let kind = Kind {
         units: true,
@@ -391,7 +399,7 @@ fn lines(outcome: &AssignmentOutcome) -> Vec<String> {
 }
 
 #[test]
-fn a_leader_stays_and_a_new_replica_gets_the_place_of_the_one_that_goes() {
+fn leader_stays_and_new_replica_takes_position_of_removed_one() {
     let before = [
         partition(0, &[1, 3], 2),
         partition(1, &[3, 2], 2),
@@ -410,7 +418,7 @@ fn a_leader_stays_and_a_new_replica_gets_the_place_of_the_one_that_goes() {
 }
 
 #[test]
-fn copies_are_added_behind_and_dropped_from_behind() {
+fn replicas_are_added_and_dropped_at_end_of_list() {
     let more = assign_replicas(
         &cluster(1..=3, &[]),
         &[partition(0, &[2], 3)],
@@ -429,7 +437,7 @@ fn copies_are_added_behind_and_dropped_from_behind() {
 }
 
 #[test]
-fn leaders_are_evened_out_by_order_alone() {
+fn leaders_are_balanced_by_reordering_alone() {
     let before: Vec<AssignedPartition> = (0..6).map(|n| partition(n, &[1, 2, 3], 3)).collect();
     let outcome = assign_replicas(&cluster(1..=3, &[]), &before, AssignmentGoal::Balance).unwrap();
     assert_eq!(outcome.replicas, 0);
@@ -441,7 +449,7 @@ fn leaders_are_evened_out_by_order_alone() {
 }
 
 #[test]
-fn what_is_under_way_changes_only_where_it_must() {
+fn ongoing_reassignment_is_only_changed_if_necessary() {
     let mut before: Vec<AssignedPartition> = (0..4).map(|n| partition(n, &[1], 1)).collect();
     before.iter_mut().for_each(|p| p.under_way = true);
     assert_eq!(
@@ -453,44 +461,44 @@ fn what_is_under_way_changes_only_where_it_must() {
 }
 
 #[test]
-fn obstacles_are_told_all_at_once() {
+fn all_obstacles_are_reported_together() {
     let mut before = vec![partition(0, &[1, 2, 3], 3), partition(1, &[1], 1)];
     before[1].offline = true;
-    let told = assign_replicas(
+    let obstacles = assign_replicas(
         &cluster(1..=3, &[3]),
         &before,
         AssignmentGoal::NecessaryMoves,
     )
     .unwrap_err();
-    let told: Vec<String> = told.iter().map(MoveObstacle::to_string).collect();
+    let obstacles: Vec<String> = obstacles.iter().map(MoveObstacle::to_string).collect();
     let expected = [
         "2 brokers remain, but more replicas are needed for velib (3)",
         "these partitions have no leader: velib-1",
     ];
-    assert_eq!(told, expected);
+    assert_eq!(obstacles, expected);
 }
 
 #[test]
-fn copies_are_not_brought_into_fewer_racks_than_they_are_in() {
+fn replicas_never_span_fewer_racks_than_before() {
     let mut brokers = cluster(1..=4, &[3, 4]);
     for (broker, rack) in brokers.iter_mut().zip(["a", "a", "b", "b"]) {
         broker.unit = Some(rack.to_owned());
     }
-    let told = |before: &[AssignedPartition]| {
+    let assign = |before: &[AssignedPartition]| {
         assign_replicas(&brokers, before, AssignmentGoal::NecessaryMoves)
             .map_err(|o| o[0].to_string())
     };
-    let apart = told(&[partition(0, &[1, 3], 2)]);
+    let apart = assign(&[partition(0, &[1, 3], 2)]);
     assert_eq!(
         apart.unwrap_err(),
         "replicas would be in fewer racks or hosts (1) than now: velib (2)"
     );
-    // Those that were in one are not worse off, nor is a single copy.
-    assert!(told(&[partition(0, &[3, 4], 2), partition(1, &[4], 1)]).is_ok());
+    // A partition that was in a single rack, or has a single replica, loses no rack diversity.
+    assert!(assign(&[partition(0, &[3, 4], 2), partition(1, &[4], 1)]).is_ok());
 }
 
 #[test]
-fn a_disk_has_to_take_a_fifth_more_than_what_comes() {
+fn target_disk_needs_twenty_percent_headroom() {
     let before = [partition(0, &[1], 2)];
     let mut brokers = cluster(1..=2, &[]);
     brokers[1].free = Some(120);
@@ -501,9 +509,9 @@ fn a_disk_has_to_take_a_fifth_more_than_what_comes() {
         100
     );
     brokers[1].free = Some(119);
-    let told = assign_replicas(&brokers, &before, AssignmentGoal::NecessaryMoves).unwrap_err();
+    let obstacles = assign_replicas(&brokers, &before, AssignmentGoal::NecessaryMoves).unwrap_err();
     assert!(
-        told[0]
+        obstacles[0]
             .to_string()
             .starts_with("broker 2 has 119 bytes free and would get 100")
     );

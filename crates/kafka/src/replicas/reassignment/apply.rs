@@ -10,9 +10,7 @@ use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ReplicaPlacementGoal};
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::{
-    MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle,
-};
+use sdtd_plan_model::{MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle};
 
 use super::observation::{PartitionsObservation, PendingPartition, copied_bytes, observe_moves};
 use super::planning::{add_ongoing_moves, plan_placement};
@@ -21,25 +19,26 @@ use crate::admin::{
     AlterMode, ConfigAlteration, ConfigResource, KafkaClient, MIN_ISR, OngoingReassignment,
     PartitionMetadata, ReplicaMove, TopicMetadata,
 };
-use crate::members::{REGISTERED, client_of_service};
+use crate::members::{REGISTRATION_TIMEOUT, client_of_service};
 use crate::wire::{BrokerError, Result};
 
 /// How long moves may make no progress: no partition complete, no replica in sync, no byte copied.
 /// It is four times `replica.lag.time.max.ms`.
-const STUCK: Duration = Duration::from_secs(120);
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long to retry the request that starts moves.
-const BEGUN: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for leaders to change, and for canceled moves to end.
-const SETTLED: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-/// The longest pause between two checks of moves. Replicas in sync stay throttled for as long.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// How often brokers are asked how many bytes they have. The answer lists all replicas on their
-/// disks.
-const BYTES: Duration = Duration::from_secs(5);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The longest interval between polls of the moves. A replica that has caught up may stay throttled
+/// for this long.
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between `DescribeLogDirs` requests for the copied bytes. Each response lists all
+/// replicas on a broker's disks.
+const LOG_DIRS_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Applies a change of replicas, and waits until it is complete. It is safe to repeat: an
-/// interrupted change is continued.
+/// Applies a change of replicas, and waits until it is complete. Idempotent: an interrupted change
+/// is resumed.
 ///
 /// # Errors
 /// The cluster's refusal, or [`BrokerError::NotYet`] with the partitions whose moves make no
@@ -118,8 +117,8 @@ pub async fn wait_for_ongoing_moves(client: &KafkaClient, topic: &str) -> Result
 }
 
 async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
-    let seen = observe_moves(client, &batch.moves).await?;
-    if !seen.pending.is_empty() {
+    let observed = observe_moves(client, &batch.moves).await?;
+    if !observed.pending.is_empty() {
         wait_for_targets(client, batch).await?;
         if let Some(throttle) = &batch.throttle {
             set_throttle_with_retries(client, throttle).await?;
@@ -135,11 +134,11 @@ async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     }
 }
 
-/// Requests the moves that have not started, until all have. Fails if somebody has changed the
+/// Requests the moves that have not started, until all have. Fails if another tool has changed the
 /// replicas.
 ///
-/// A busy controller may answer too late. What it started shows in the next look, and the rest is
-/// requested again.
+/// A busy controller may respond too late. The next poll shows which moves it has started, and the
+/// rest are requested again.
 async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     // How the last observation differed from the state that the plan assumed.
     let changed = Mutex::new(None);
@@ -149,11 +148,11 @@ async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     };
 
     let start_missing_moves = || async {
-        let seen = observe_moves(client, &batch.moves).await?;
-        let unstarted_moves = || seen.pending.iter().filter(|p| !p.is_started());
-        let strange = unstarted_moves().find(|p| !p.is_as_planned());
-        *lock_ignoring_poison(&changed) = strange.map(PendingPartition::describe_state);
-        if strange.is_some() {
+        let observed = observe_moves(client, &batch.moves).await?;
+        let unstarted_moves = || observed.pending.iter().filter(|p| !p.is_started());
+        let diverged = unstarted_moves().find(|p| !p.is_as_planned());
+        *lock_ignoring_poison(&changed) = diverged.map(PendingPartition::describe_state);
+        if diverged.is_some() {
             return Ok(None);
         }
 
@@ -162,7 +161,7 @@ async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     };
 
     client
-        .poll_until_found(BEGUN, describe_timeout, start_missing_moves)
+        .poll_until_found(START_TIMEOUT, describe_timeout, start_missing_moves)
         .await
 }
 
@@ -178,7 +177,7 @@ fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Sets a throttle, with retries for a minute: a broker that just restarted may not answer yet.
+/// Sets a throttle, with retries for a minute: a just restarted broker may not respond yet.
 async fn set_throttle_with_retries(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
@@ -186,11 +185,11 @@ async fn set_throttle_with_retries(
     let describe_timeout = || "some brokers did not accept the throttle".to_owned();
     let try_to_set = || async { throttle::set_throttle(client, throttle).await.map(Some) };
     client
-        .poll_until_found(REGISTERED, describe_timeout, try_to_set)
+        .poll_until_found(REGISTRATION_TIMEOUT, describe_timeout, try_to_set)
         .await
 }
 
-/// Removes a throttle, with retries for a minute: a broker that just restarted may not answer yet.
+/// Removes a throttle, with retries for a minute: a just restarted broker may not respond yet.
 async fn remove_throttle_with_retries(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
@@ -198,14 +197,14 @@ async fn remove_throttle_with_retries(
     let describe_timeout = || "some brokers did not remove the throttle".to_owned();
     let try_to_remove = || async { throttle::remove_throttle(client, throttle).await.map(Some) };
     client
-        .poll_until_found(REGISTERED, describe_timeout, try_to_remove)
+        .poll_until_found(REGISTRATION_TIMEOUT, describe_timeout, try_to_remove)
         .await
 }
 
 async fn wait_for_targets(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     let describe_timeout = || "some brokers that get replicas are not registered".to_owned();
     client
-        .poll_until_found(REGISTERED, describe_timeout, || async {
+        .poll_until_found(REGISTRATION_TIMEOUT, describe_timeout, || async {
             let metadata = client.fetch_metadata_of(&[]).await?;
             let mut targets = batch.moves.iter().flat_map(|moved| &moved.to);
             let has_all = targets.all(|id| metadata.broker(*id).is_some());
@@ -215,27 +214,27 @@ async fn wait_for_targets(client: &KafkaClient, batch: &MoveBatch) -> Result<()>
 }
 
 /// Waits until all moves are complete, however long that takes, unless they stand still for
-/// [`STUCK`].
+/// [`STALL_TIMEOUT`].
 async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     let mut throttled = batch.throttle.clone().unwrap_or_default();
     let mut progress = MoveProgress::start();
-    let mut pause = FIRST_PAUSE;
+    let mut pause = MIN_POLL_INTERVAL;
     let mut why = String::new();
 
-    while progress.changed_at.elapsed() < STUCK {
+    while progress.changed_at.elapsed() < STALL_TIMEOUT {
         match observe_moves(client, &batch.moves).await {
-            Ok(seen) if seen.pending.is_empty() => return Ok(()),
-            Ok(seen) => {
+            Ok(observed) if observed.pending.is_empty() => return Ok(()),
+            Ok(observed) => {
                 // After a temporary error the next round tries again. The rest of the throttle is
                 // removed at the end.
-                let behind = seen.replicas_behind();
+                let behind = observed.replicas_behind();
                 match throttle::unthrottle_in_sync_replicas(client, &mut throttled, &behind).await {
                     Err(error) if error.is_retriable() => debug!(%error, "could not unthrottle"),
                     result => result?,
                 }
 
-                why = seen.describe_pending();
-                progress.update(client, &seen).await;
+                why = observed.describe_pending();
+                progress.update(client, &observed).await;
             }
             Err(error) if error.is_retriable() => {
                 debug!(%error, "could not observe the moves");
@@ -245,16 +244,16 @@ async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
         }
 
         sleep(pause).await;
-        pause = LONGEST_PAUSE.min(pause * 3 / 2);
+        pause = MAX_POLL_INTERVAL.min(pause * 3 / 2);
     }
 
     Err(BrokerError::NotYet {
         what: format!("the moves make no progress: {why}"),
-        after: STUCK,
+        after: STALL_TIMEOUT,
     })
 }
 
-/// What was last seen of some moves, and when that last changed.
+/// The last observed progress of a batch of moves, and when it last changed.
 struct MoveProgress {
     mark: (usize, usize),
     bytes: u64,
@@ -272,12 +271,12 @@ impl MoveProgress {
         }
     }
 
-    async fn update(&mut self, client: &KafkaClient, seen: &PartitionsObservation<'_>) {
-        let mut has_changed = seen.progress_mark() != self.mark;
-        self.mark = seen.progress_mark();
+    async fn update(&mut self, client: &KafkaClient, observed: &PartitionsObservation<'_>) {
+        let mut has_changed = observed.progress_mark() != self.mark;
+        self.mark = observed.progress_mark();
 
-        if self.bytes_asked_at.elapsed() >= BYTES {
-            let bytes = copied_bytes(client, &seen.pending).await;
+        if self.bytes_asked_at.elapsed() >= LOG_DIRS_POLL_INTERVAL {
+            let bytes = copied_bytes(client, &observed.pending).await;
             has_changed |= bytes != self.bytes;
             self.bytes = bytes;
             self.bytes_asked_at = Instant::now();
@@ -295,7 +294,7 @@ async fn restore_preferred_leaders(
 ) -> Result<()> {
     let describe_timeout = || "some moved partitions are not in sync".to_owned();
     let topics = client
-        .poll_until_found(STUCK, describe_timeout, || {
+        .poll_until_found(STALL_TIMEOUT, describe_timeout, || {
             fetch_topics_if_all(client, partitions, PartitionMetadata::is_healthy)
         })
         .await?;
@@ -305,7 +304,7 @@ async fn restore_preferred_leaders(
     existing.retain(|name, _| topics.iter().any(|t| t.name == *name && t.error == 0));
     let describe_timeout = || "some moved partitions do not have their preferred leader".to_owned();
     client
-        .poll_until_found(SETTLED, describe_timeout, || async {
+        .poll_until_found(SETTLE_TIMEOUT, describe_timeout, || async {
             match client.elect_preferred_leaders(Some(&existing)).await {
                 Err(e) if e.is_refused_only_with(&[ResponseError::PreferredLeaderNotAvailable]) => {
                     Ok(None)
@@ -316,7 +315,7 @@ async fn restore_preferred_leaders(
         .await?;
 
     client
-        .poll_until_found(SETTLED, describe_timeout, || {
+        .poll_until_found(SETTLE_TIMEOUT, describe_timeout, || {
             fetch_topics_if_all(client, partitions, has_preferred_leader)
         })
         .await?;
@@ -368,7 +367,7 @@ async fn cancel_moves(
 
     let describe_timeout = || "the canceled moves still run".to_owned();
     client
-        .poll_until_found(SETTLED, describe_timeout, || async {
+        .poll_until_found(SETTLE_TIMEOUT, describe_timeout, || async {
             let under_way = list_reassignments_of(client, partitions).await?;
             Ok(under_way.is_empty().then_some(()))
         })

@@ -1,18 +1,18 @@
-//! Moves cut into batches that are small enough to wait for.
+//! Splits replica moves into batches that are small enough to wait for.
 
 use std::collections::BTreeMap;
 
-use sdtd_plan_model::service_change::{MoveBatch, MovedPartition};
+use sdtd_plan_model::{MoveBatch, MovedPartition};
 
 use super::throttle::throttle_for_moves;
 
 /// How many bytes one batch copies at most, unless a single partition is larger.
-const BATCH_BYTES: u64 = 1 << 30;
+const MAX_BATCH_BYTES: u64 = 1 << 30;
 /// How many partitions a batch has at most. With more than 1,000 partitions, batches are larger:
 /// there are about 50.
-const BATCH: usize = 20;
+const MAX_BATCH_PARTITIONS: usize = 20;
 /// How many partitions a batch has at most if it copies nothing.
-const BATCH_ORDER: usize = 500;
+const MAX_BATCH_PARTITIONS_WITHOUT_COPY: usize = 500;
 
 /// Creates a batch of moves, with a throttle if there is a throttle rate and the moves copy
 /// anything.
@@ -30,7 +30,7 @@ pub(super) fn split_into_batches(
     moves: Vec<MovedPartition>,
     throttle_rate: Option<u64>,
 ) -> Vec<MoveBatch> {
-    let most_partitions = BATCH.max(moves.len().div_ceil(50));
+    let max_partitions = MAX_BATCH_PARTITIONS.max(moves.len().div_ceil(50));
     let (copied, order): (Vec<MovedPartition>, Vec<MovedPartition>) = moves
         .into_iter()
         .partition(|m| m.added_brokers().count() > 0);
@@ -40,7 +40,7 @@ pub(super) fn split_into_batches(
     let mut bytes = 0_u64;
     for moved in copied {
         let more = bytes.saturating_add(moved.copied_bytes());
-        if batch.len() >= most_partitions || !batch.is_empty() && more > BATCH_BYTES {
+        if batch.len() >= max_partitions || !batch.is_empty() && more > MAX_BATCH_BYTES {
             batches.push(create_batch(std::mem::take(&mut batch), throttle_rate));
             bytes = 0;
         }
@@ -51,7 +51,7 @@ pub(super) fn split_into_batches(
         batches.push(create_batch(batch, throttle_rate));
     }
 
-    let chunks = order.chunks(BATCH_ORDER);
+    let chunks = order.chunks(MAX_BATCH_PARTITIONS_WITHOUT_COPY);
     batches.extend(chunks.map(|chunk| create_batch(chunk.to_vec(), None)));
     batches
 }

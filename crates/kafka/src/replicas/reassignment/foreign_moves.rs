@@ -3,11 +3,10 @@
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan_model::service_change::ReplicaChange;
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{ReplicaChange, ResourceChange, ServiceChange};
 
 use crate::admin::OngoingReassignment;
-use crate::members::NAMED;
+use crate::members::MAX_LISTED_PARTITIONS;
 
 /// Returns the replicas that a partition will have after these changes; `None` if they do not move
 /// it.
@@ -40,7 +39,7 @@ pub fn foreign_reassignments_problem(
             brokers.join(", ")
         )
     });
-    let named = join_first(names, NAMED, "; ");
+    let named = join_first(names, MAX_LISTED_PARTITIONS, "; ");
     let cause = format!("somebody else is moving replicas now, and {why}: {named}");
     let help = "wait for the end, or cancel these moves with the tool that began them (`kafka-reassign-partitions.sh --list` and `--cancel`); then run the same command again";
     Some(Problem::new(ErrorCode::ForeignMoves, cause).with_help(help))

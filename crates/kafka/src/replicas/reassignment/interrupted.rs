@@ -1,9 +1,8 @@
-//! What an interrupted run left behind: moves to cancel, and throttles to remove.
+//! Cleans up after an interrupted run: cancels its moves, and removes its throttles.
 
 use std::collections::BTreeMap;
 
-use sdtd_plan_model::service_change::{ReplicaChange, ReplicationThrottle};
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{ReplicaChange, ReplicationThrottle, ResourceChange, ServiceChange};
 
 /// Returns the change that removes all replication throttles of an interrupted run's changes;
 /// `None` if they have none.
@@ -24,7 +23,7 @@ pub(super) fn cancellation(interrupted: &[ResourceChange]) -> Option<ReplicaChan
                     indexes.push(moved.index);
                 }
             }
-            // A run that was to cancel them may have been interrupted itself.
+            // The interrupted run may itself have been a cancellation.
             ReplicaChange::Cancel {
                 partitions: earlier,
                 ..

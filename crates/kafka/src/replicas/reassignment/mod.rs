@@ -1,11 +1,11 @@
 //! Plans and applies moves of replicas between running brokers.
 //!
-//! 1. `planning.rs` asks the cluster, and lets `assign_replicas` decide. It answers with changes:
-//!    batches of a few partitions, then one that puts the leaders back.
-//! 2. [`apply_change`] makes one change. It limits the speed where that is wanted (KIP-73), starts
-//!    the moves (KIP-455), waits until every replica is in sync, and removes the limits.
-//! 3. Each change is self-contained data. Applying it again does nothing if it is complete, and
-//!    continues it otherwise.
+//! 1. `planning.rs` queries the cluster, and lets `assign_replicas` decide. It returns changes:
+//!    batches of a few partitions, then an election of the preferred leaders.
+//! 2. [`apply_change`] makes one change. It sets a replication throttle if requested (KIP-73),
+//!    starts the moves (KIP-455), waits until every replica is in sync, and removes the throttle.
+//! 3. Each change is self-contained and idempotent: applying it again does nothing if it is
+//!    complete, and resumes it otherwise.
 
 mod apply;
 mod batches;
@@ -24,8 +24,7 @@ use sdtd_driver::{
     DriverRequest, RefillChanges, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal,
 };
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::ReplicaChange;
-use sdtd_plan_model::{InstanceView, ResourceChange};
+use sdtd_plan_model::{InstanceView, ReplicaChange, ResourceChange};
 
 use crate::driver::KafkaDriver;
 use crate::health::partitions::unreplicated_partitions;
@@ -38,7 +37,7 @@ pub use apply::{
 pub use foreign_moves::{foreign_reassignments_problem, planned_replicas};
 pub use observation::fetch_move_progress;
 pub use planning::probe_is_empty;
-pub use throttle::{FETCHING, RATES, SENDING};
+pub use throttle::{FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS, THROTTLE_RATE_KEYS};
 
 #[async_trait]
 impl ReplicaPlacement for KafkaDriver {

@@ -8,16 +8,14 @@ use tracing::debug;
 use sdtd_driver::ChangeProgress;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::text_for_people::join_first;
+use sdtd_model::text_for_people::{count_noun, join_first};
 use sdtd_model::units::format_rough_bytes;
-use sdtd_plan_model::service_change::{
-    MoveBatch, MovedPartition, ReplicaChange, ThrottledReplicas, format_partition_count,
-};
+use sdtd_plan_model::{MoveBatch, MovedPartition, ReplicaChange, ThrottledReplicas};
 
 use super::throttle::throttled_replica;
 use crate::admin::{ClusterMetadata, KafkaClient, OngoingReassignment, PartitionMetadata};
 use crate::health::partitions::PartitionState;
-use crate::members::NAMED;
+use crate::members::MAX_LISTED_PARTITIONS;
 use crate::wire::Result;
 
 /// A topic and the index of one of its partitions.
@@ -33,9 +31,9 @@ pub(super) struct PartitionsObservation<'a> {
 pub(super) struct PendingPartition<'a> {
     /// The planned move.
     pub(super) moved: &'a MovedPartition,
-    /// Its present leader and replicas.
+    /// The partition's current leader and replicas.
     pub(super) state: PartitionState,
-    /// Its ongoing reassignment, if there is one.
+    /// The partition's ongoing reassignment, if there is one.
     pub(super) under_way: Option<OngoingReassignment>,
 }
 
@@ -121,11 +119,13 @@ impl PartitionsObservation<'_> {
     /// `PARTITION:BROKER`.
     pub(super) fn replicas_behind(&self) -> ThrottledReplicas {
         let mut all = ThrottledReplicas::new();
-        for one in &self.pending {
-            let added = one.moved.added_brokers();
-            let late = added.filter(|id| !one.state.partition.isr.contains(id));
-            let late = late.map(|id| throttled_replica(one.moved.index, id));
-            all.entry(one.moved.topic.clone()).or_default().extend(late);
+        for lagging in &self.pending {
+            let added = lagging.moved.added_brokers();
+            let late = added.filter(|id| !lagging.state.partition.isr.contains(id));
+            let late = late.map(|id| throttled_replica(lagging.moved.index, id));
+            all.entry(lagging.moved.topic.clone())
+                .or_default()
+                .extend(late);
         }
         all
     }
@@ -134,7 +134,7 @@ impl PartitionsObservation<'_> {
     pub(super) fn describe_pending(&self) -> String {
         join_first(
             self.pending.iter().map(PendingPartition::describe_state),
-            NAMED,
+            MAX_LISTED_PARTITIONS,
             "; ",
         )
     }
@@ -191,8 +191,8 @@ pub(super) async fn observe_moves<'a>(
     Ok(PartitionsObservation { pending })
 }
 
-/// Asks brokers for the size of the new replicas on their disks, and returns the total; silent ones
-/// count as 0.
+/// Returns the total size of the new replicas on the brokers' disks. A broker that does not respond
+/// counts as 0.
 pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -> u64 {
     let mut wanted: BTreeMap<i32, BTreeSet<PartitionKey<'_>>> = BTreeMap::new();
     for p in pending {
@@ -217,8 +217,8 @@ pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartiti
     sum
 }
 
-/// Fetches how many partitions and bytes of a move are done and left; `None` for other changes or
-/// without an answer.
+/// Fetches how many partitions and bytes of a move are done and left; `None` for other changes, or
+/// if the cluster does not respond.
 pub async fn fetch_move_progress(
     client: &KafkaClient,
     change: &ReplicaChange,
@@ -237,7 +237,7 @@ pub async fn fetch_move_progress(
     let here = copied_bytes(client, &seen.pending).await.min(pending);
     let text = format!(
         "{done} of {} moved, {} of {} copied",
-        format_partition_count(batch.moves.len()),
+        count_noun(batch.moves.len(), "partition"),
         format_rough_bytes(total - pending + here),
         format_rough_bytes(total)
     );
@@ -254,7 +254,7 @@ pub async fn fetch_move_progress(
 }
 
 /// Fetches how many bytes the new replicas lack compared with their leaders; `None` if a broker
-/// does not answer. This need not reach 0, since producers write more.
+/// does not respond. This need not reach 0, since producers keep writing.
 async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -> Option<u64> {
     let mut asked: BTreeSet<i32> = pending
         .iter()
@@ -264,8 +264,8 @@ async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -
 
     let mut have: BTreeMap<(i32, &str, i32), u64> = BTreeMap::new();
     let dirs = asked.iter().map(|id| client.describe_log_dirs(*id));
-    let answers: Vec<_> = join_all(dirs).await;
-    for (broker, dirs) in asked.iter().zip(&answers) {
+    let responses: Vec<_> = join_all(dirs).await;
+    for (broker, dirs) in asked.iter().zip(&responses) {
         let dirs = dirs
             .as_ref()
             .inspect_err(|error| debug!(broker, %error, "could not fetch the missing bytes"))
@@ -281,12 +281,12 @@ async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -
         have.get(&place).copied().unwrap_or(0)
     };
     let mut missing = 0;
-    for one in pending {
-        let partition = &one.state.partition;
-        let whole = partition.leader.map_or(0, |id| size_on(id, one));
-        for id in one.moved.added_brokers() {
+    for lagging in pending {
+        let partition = &lagging.state.partition;
+        let whole = partition.leader.map_or(0, |id| size_on(id, lagging));
+        for id in lagging.moved.added_brokers() {
             if !partition.isr.contains(&id) {
-                missing += whole.saturating_sub(size_on(id, one));
+                missing += whole.saturating_sub(size_on(id, lagging));
             }
         }
     }
@@ -314,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_tells_what_it_waits_for() {
+    fn pending_move_describes_what_it_waits_for() {
         let moved = MovedPartition {
             topic: "velib".to_owned(),
             index: 1,

@@ -9,18 +9,17 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{MovedPartition, ReplicaChange, ResourceChange, ServiceChange};
 
 use super::batches::{partitions_by_topic, split_into_batches};
 use super::foreign_moves::{foreign_reassignments_problem, planned_replicas};
 use super::observation::{PartitionKey, partitions_by_key, reassignments_by_key};
 use crate::admin::{
-    ClusterMetadata, ConfigResource, ConfigSource, FEW, KafkaClient, LogDir, MIN_ISR,
-    OngoingReassignment, TopicMetadata,
+    ClusterMetadata, ConfigResource, ConfigSource, KafkaClient, LOW_REPLICATION_FACTOR, LogDir,
+    MIN_ISR, OngoingReassignment, TopicMetadata,
 };
 use crate::members::{
-    brokers_of, client_of_member, client_of_service, member_id, missing_number, node_id,
+    brokers_of, client_of_member, client_of_service, member_id, missing_node_id, node_id,
 };
 use crate::replicas::assignment::{
     AssignableBroker, AssignedPartition, AssignmentGoal, MoveObstacle, assign_replicas,
@@ -28,15 +27,14 @@ use crate::replicas::assignment::{
 use crate::wire::{BrokerError, Result};
 
 /// The topic in which brokers store transactions. It has a `min.insync.replicas` of its own.
-const TRANSACTIONS: &str = "__transaction_state";
+const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 /// The directory of the metadata log on the disks of Kafka 3.x nodes. It is no replica of a
 /// partition.
 const METADATA_LOG: &str = "__cluster_metadata";
 
-/// How often metadata and reassignments are fetched until they agree, with `BETWEEN_LOOKS` in
-/// between.
-const LOOKS: u32 = 30;
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+/// How many times metadata and reassignments are polled until they agree.
+const MAX_POLLS: u32 = 30;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of a cluster that planning needs: metadata, ongoing reassignments, and disk usage.
 pub(super) struct KnownCluster {
@@ -45,12 +43,12 @@ pub(super) struct KnownCluster {
     dirs: BTreeMap<i32, Vec<LogDir>>,
 }
 
-/// Asks the cluster, and plans the changes for a goal: of `min.insync.replicas`, batches of moves,
-/// and leader elections.
+/// Queries the cluster, and plans the changes that reach a goal: `min.insync.replicas` changes,
+/// batches of moves, and leader elections.
 ///
 /// # Errors
-/// A [`MoveObstacle`], moves by somebody else, a `min.insync.replicas` that would be too high, or a
-/// cluster that does not answer.
+/// A [`MoveObstacle`], another tool's reassignments, a `min.insync.replicas` that would be too
+/// high, or a cluster that does not respond.
 pub async fn plan_placement(
     driver_request: DriverRequest<'_>,
     wanted: &ReplicaPlacementGoal,
@@ -86,7 +84,8 @@ pub async fn plan_placement(
 
     let mut partitions = assignable_partitions(&known, wanted);
     for partition in &mut partitions {
-        // It starts empty, and so has a leader again, before anything moves.
+        // The user has accepted the loss: the partition restarts empty, and so has a leader again
+        // before any move begins.
         if driver_request
             .view
             .accepted_losses
@@ -115,7 +114,7 @@ pub async fn plan_placement(
         min_isr_changes(&client, &known.metadata, wanted, &partitions).await?;
     if wanted
         .internal
-        .is_some_and(|copies| usize::from(copies) > FEW)
+        .is_some_and(|copies| usize::from(copies) > LOW_REPLICATION_FACTOR)
     {
         before.extend(min_isr_pin_changes(&client, &known.metadata, &partitions).await?);
     }
@@ -146,10 +145,10 @@ impl KnownCluster {
 }
 
 /// Fetches metadata and ongoing reassignments until they agree, then the disk usage of the brokers
-/// that answer.
+/// that respond.
 pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownCluster> {
     let (metadata, under_way) = fetch_consistent_metadata(client).await?;
-    // A broker that does not answer is no reason to stop: other brokers have the same partitions.
+    // Ignore a broker that does not respond: other brokers have the same partitions.
     let fetch_log_dirs = |id: i32| async move {
         let dirs = client
             .describe_log_dirs(id)
@@ -165,15 +164,16 @@ pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownClu
     })
 }
 
-/// Brokers learn a little later than the controller that a move is over. Until then they list old
-/// and new replicas, which a plan would take for the partition's real ones.
+/// Polls until the brokers' metadata agree with the controller's reassignments. Brokers learn a
+/// little later than the controller that a move is complete. Until then they list both old and new
+/// replicas, which a plan would mistake for the partition's replica set.
 async fn fetch_consistent_metadata(
     client: &KafkaClient,
 ) -> Result<(ClusterMetadata, Vec<OngoingReassignment>)> {
     let mut were_moving = client.list_reassignments().await?;
     let mut before = client.fetch_metadata().await?;
-    for _ in 0..LOOKS {
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+    for _ in 0..MAX_POLLS {
+        tokio::time::sleep(POLL_INTERVAL).await;
         let metadata = client.fetch_metadata().await?;
         let under_way = client.list_reassignments().await?;
         if is_metadata_consistent(&metadata, &under_way, &before, &were_moving) {
@@ -232,7 +232,7 @@ fn assignable_brokers(
         });
     }
 
-    // Brokers that run without being members stay.
+    // Registered brokers that are not in the inventory keep their replicas.
     for broker in &known_cluster.metadata.brokers {
         if !all.iter().any(|b| b.id == broker.id) {
             all.push(AssignableBroker {
@@ -244,7 +244,7 @@ fn assignable_brokers(
         }
     }
 
-    // Those that are neither members nor alive, but still have replicas, leave.
+    // Brokers that still have replicas, but are neither in the inventory nor registered, leave.
     let holder_ids: BTreeSet<i32> = known_cluster
         .metadata
         .partitions()
@@ -281,10 +281,10 @@ pub(super) fn partition_sizes(known_cluster: &KnownCluster) -> BTreeMap<Partitio
         .flatten()
         .flat_map(|dir| &dir.replicas)
     {
-        let most = bytes
+        let largest = bytes
             .entry((&replica.topic, replica.partition))
             .or_default();
-        *most = replica.size.max(*most);
+        *largest = replica.size.max(*largest);
     }
     bytes
 }
@@ -422,9 +422,9 @@ async fn min_isr_changes(
                 .topic(&topic)
                 .is_some_and(|found| may_raise_replication(found, wanted));
 
-        if topic == TRANSACTIONS && to < now {
+        if topic == TRANSACTION_STATE_TOPIC && to < now {
             before.push(change);
-        } else if to > now && (topic == TRANSACTIONS || is_raised) {
+        } else if to > now && (topic == TRANSACTION_STATE_TOPIC || is_raised) {
             // More replicas add no safety while `min.insync.replicas` stays low.
             after.push(change);
         } else if now > copies {
@@ -444,8 +444,8 @@ async fn min_isr_changes(
     Ok((before, after))
 }
 
-/// Whether an interrupted run was to raise a topic's `min.insync.replicas` after its moves. Kafka
-/// completes those by itself, so the number of replicas no longer shows it.
+/// Whether an interrupted run was going to raise a topic's `min.insync.replicas` after its moves.
+/// Kafka completes the moves by itself, so the replica count no longer shows that the rise is due.
 fn has_pending_min_isr_rise(name: &str, wanted: &ReplicaPlacementGoal) -> bool {
     wanted.begun.iter().any(|begun| {
         matches!(
@@ -464,21 +464,23 @@ async fn min_isr_pin_changes(
     metadata: &ClusterMetadata,
     partitions: &[AssignedPartition],
 ) -> Result<Vec<ReplicaChange>> {
-    let few: Vec<ConfigResource> = metadata
+    let low_replication_topics: Vec<ConfigResource> = metadata
         .topics
         .iter()
         .filter(|topic| {
             partitions
                 .iter()
-                .any(|p| p.topic == topic.name && p.wanted <= FEW)
+                .any(|p| p.topic == topic.name && p.wanted <= LOW_REPLICATION_FACTOR)
         })
         .map(|topic| ConfigResource::Topic(topic.name.clone()))
         .collect();
-    if few.is_empty() {
+    if low_replication_topics.is_empty() {
         return Ok(Vec::new());
     }
 
-    let configs = client.describe_configs(&few, &[MIN_ISR]).await?;
+    let configs = client
+        .describe_configs(&low_replication_topics, &[MIN_ISR])
+        .await?;
     let mut changes = Vec::new();
     for (resource, entries) in configs {
         let own_value = entries
@@ -494,21 +496,21 @@ async fn min_isr_pin_changes(
 }
 
 /// Probes whether the broker has no replica: none assigned, none being moved to it, and none on its
-/// disks. A broker that does not run is not asked for its disks.
+/// disks. The disks of an unregistered broker are not checked.
 pub async fn probe_is_empty(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
-        return Ok(missing_number());
+        return Ok(missing_node_id());
     };
 
     let metadata = client.fetch_metadata().await?;
-    let mut replica_counts = metadata
+    let mut assigned = metadata
         .partitions()
         .filter(|(_, p)| p.replicas.contains(&id));
-    if let Some((topic, p)) = replica_counts.next() {
-        let more = match replica_counts.count() {
+    if let Some((topic, p)) = assigned.next() {
+        let more = match assigned.count() {
             0 => String::new(),
             n => format!(" and {n} more partitions"),
         };

@@ -1,15 +1,13 @@
-//! Replicas of brokers that start empty: they come back by themselves, at a limited speed where
-//! that is wanted.
+//! Plans the re-replication to brokers that start with an empty disk. Kafka copies the replicas
+//! back by itself; the plan adds an optional throttle and waits.
 
 use std::collections::BTreeMap;
 
 use sdtd_driver::{DriverRequest, RefillChanges, RefillGoal};
 use sdtd_model::event::Problem;
+use sdtd_model::text_for_people::count_noun;
 use sdtd_model::units::format_rough_bytes;
-use sdtd_plan_model::service_change::{
-    MoveBatch, MovedPartition, ReplicaChange, format_partition_count,
-};
-use sdtd_plan_model::{ResourceChange, ServiceChange};
+use sdtd_plan_model::{MoveBatch, MovedPartition, ReplicaChange, ResourceChange, ServiceChange};
 
 use super::batches::{create_batch, partitions_by_topic};
 use super::observation::reassignments_by_key;
@@ -22,7 +20,7 @@ use crate::resource_change::{replica_change, resource_change};
 /// throttle is set before they start, and removed once all replicas are in sync.
 ///
 /// # Errors
-/// `NoRoomForReplicas` if a broker's disk is too small, or a cluster that does not answer.
+/// `NoRoomForReplicas` if a broker's disk is too small, or a cluster that does not respond.
 pub async fn plan_refill(
     driver_request: DriverRequest<'_>,
     goal: RefillGoal<'_>,
@@ -113,7 +111,7 @@ fn refill_change(driver_request: DriverRequest<'_>, batch: MoveBatch) -> Resourc
     });
     let text = format!(
         "wait for all replicas of {} to be back, {}{limit}",
-        format_partition_count(batch.moves.len()),
+        count_noun(batch.moves.len(), "partition"),
         format_rough_bytes(batch.copied_bytes())
     );
     let change = ServiceChange::Replicas(ReplicaChange::Move(batch));

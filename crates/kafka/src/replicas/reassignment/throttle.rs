@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::ResponseError;
 
-use sdtd_plan_model::service_change::{MovedPartition, ReplicationThrottle, ThrottledReplicas};
+use sdtd_plan_model::{MovedPartition, ReplicationThrottle, ThrottledReplicas};
 
 use crate::admin::{
     AlterMode, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, KafkaClient,
@@ -17,11 +17,11 @@ use crate::admin::{
 use crate::wire::Result;
 
 /// The topic setting that lists the replicas whose sending is throttled.
-pub const SENDING: &str = "leader.replication.throttled.replicas";
+pub const LEADER_THROTTLED_REPLICAS: &str = "leader.replication.throttled.replicas";
 /// The topic setting that lists the replicas whose fetching is throttled.
-pub const FETCHING: &str = "follower.replication.throttled.replicas";
+pub const FOLLOWER_THROTTLED_REPLICAS: &str = "follower.replication.throttled.replicas";
 /// The broker settings with the throttle rates for sending and fetching, in bytes per second.
-pub const RATES: [&str; 2] = [
+pub const THROTTLE_RATE_KEYS: [&str; 2] = [
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
 ];
@@ -67,7 +67,7 @@ pub(super) async fn set_throttle(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
 ) -> Result<()> {
-    // Rates come first, since a listed replica is not limited without one.
+    // Set the rates first, since a listed replica is not throttled without a rate.
     let rate = throttle.rate.to_string();
     for broker in registered_brokers(client, throttle).await? {
         let changes: Vec<ConfigAlteration> = fetch_throttle_rates(client, broker)
@@ -79,19 +79,19 @@ pub(super) async fn set_throttle(
         alter_configs_if_any(client, &ConfigResource::Broker(broker), &changes).await?;
     }
 
-    update_throttle_lists(client, throttle, |_, have, ours| {
-        let all: BTreeSet<String> = have.union(ours).cloned().collect();
-        (all != *have).then_some(all)
+    update_throttle_lists(client, throttle, |_, current, ours| {
+        let all: BTreeSet<String> = current.union(ours).cloned().collect();
+        (all != *current).then_some(all)
     })
     .await
 }
 
 /// Stops throttling the new replicas that are not in `behind`, both in the cluster and in
-/// `throttle`. It is safe to repeat.
+/// `throttle`. Idempotent.
 ///
-/// Writes with acks=all wait for replicas that are in sync, yet Kafka limits these whenever they
-/// lag (`RemoteLeaderEndPoint.shouldFollowerThrottle`). While others are copied, they would fetch
-/// nothing for seconds.
+/// Writes with acks=all wait for in-sync replicas, yet Kafka throttles these whenever they lag
+/// (`RemoteLeaderEndPoint.shouldFollowerThrottle`). While other replicas use up the quota, they
+/// would fetch nothing for seconds.
 pub(super) async fn unthrottle_in_sync_replicas(
     client: &KafkaClient,
     throttle: &mut ReplicationThrottle,
@@ -102,17 +102,23 @@ pub(super) async fn unthrottle_in_sync_replicas(
     for (topic, all) in &throttle.fetching {
         let behind = behind.get(topic);
         let is_behind = |replica: &String| behind.is_some_and(|b| b.contains(replica));
-        let (late, here): (BTreeSet<_>, BTreeSet<_>) = all.iter().cloned().partition(is_behind);
+        let (late, in_sync): (BTreeSet<_>, BTreeSet<_>) = all.iter().cloned().partition(is_behind);
         rest.insert(topic.clone(), late);
-        if !here.is_empty() {
-            caught_up.fetching.insert(topic.clone(), here);
+        if !in_sync.is_empty() {
+            caught_up.fetching.insert(topic.clone(), in_sync);
         }
     }
 
-    // The broker's answer may be stale: add the lagging replicas again, so that they stay
+    // The broker's response may be stale: add the lagging replicas again, so that they stay
     // throttled.
-    update_throttle_lists(client, &caught_up, |topic, have, ours| {
-        Some(have.difference(ours).chain(&rest[topic]).cloned().collect())
+    update_throttle_lists(client, &caught_up, |topic, current, ours| {
+        Some(
+            current
+                .difference(ours)
+                .chain(&rest[topic])
+                .cloned()
+                .collect(),
+        )
     })
     .await?;
     throttle.fetching = rest;
@@ -125,9 +131,9 @@ pub(super) async fn remove_throttle(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
 ) -> Result<()> {
-    // The broker's answer may be stale: write the list even if it does not show our entries.
-    update_throttle_lists(client, throttle, |_, have, ours| {
-        Some(have.difference(ours).cloned().collect())
+    // The broker's response may be stale: write the list even if it does not show sdtd's entries.
+    update_throttle_lists(client, throttle, |_, current, ours| {
+        Some(current.difference(ours).cloned().collect())
     })
     .await?;
 
@@ -147,17 +153,23 @@ pub(super) async fn remove_throttle(
 
 /// Rewrites the lists of the throttle's topics. Deleted topics and lists with `*` are skipped.
 ///
-/// `to` gets the topic, its present list and the throttle's replicas. It returns the new list, or
-/// `None` to change nothing.
+/// `update` gets the topic, its current list and the throttle's replicas. It returns the new list,
+/// or `None` to change nothing.
 async fn update_throttle_lists(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
-    to: impl Fn(&str, &BTreeSet<String>, &BTreeSet<String>) -> Option<BTreeSet<String>>,
+    update: impl Fn(&str, &BTreeSet<String>, &BTreeSet<String>) -> Option<BTreeSet<String>>,
 ) -> Result<()> {
     for topic in throttle.topics() {
         let resource = ConfigResource::Topic(topic.clone());
         let of = std::slice::from_ref(&resource);
-        let found = match client.describe_configs(of, &[SENDING, FETCHING]).await {
+        let found = match client
+            .describe_configs(
+                of,
+                &[LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS],
+            )
+            .await
+        {
             Err(e) if e.is_refused_only_with(&[ResponseError::UnknownTopicOrPartition]) => {
                 continue;
             }
@@ -166,19 +178,24 @@ async fn update_throttle_lists(
         let entries = found.get(&resource).map_or(&[][..], Vec::as_slice);
 
         let mut changes = Vec::new();
-        for (key, all) in [(SENDING, &throttle.sending), (FETCHING, &throttle.fetching)] {
+        for (key, all) in [
+            (LEADER_THROTTLED_REPLICAS, &throttle.sending),
+            (FOLLOWER_THROTTLED_REPLICAS, &throttle.fetching),
+        ] {
             let Some(sdtd_replicas) = all.get(topic) else {
                 continue;
             };
-            let have = throttled_replicas(entries, key);
-            let Some(then) = to(topic, &have, sdtd_replicas).filter(|_| !have.contains(ALL)) else {
+            let current = throttled_replicas(entries, key);
+            let Some(new_list) =
+                update(topic, &current, sdtd_replicas).filter(|_| !current.contains(ALL))
+            else {
                 continue;
             };
-            changes.push(if then.is_empty() {
+            changes.push(if new_list.is_empty() {
                 ConfigAlteration::Delete(key.to_owned())
             } else {
-                let then: Vec<String> = then.into_iter().collect();
-                ConfigAlteration::Set(key.to_owned(), then.join(","))
+                let new_list: Vec<String> = new_list.into_iter().collect();
+                ConfigAlteration::Set(key.to_owned(), new_list.join(","))
             });
         }
 
@@ -187,8 +204,8 @@ async fn update_throttle_lists(
     Ok(())
 }
 
-/// Returns the throttle's brokers that are registered now. A dead one keeps its rate until it is
-/// removed later.
+/// Returns the throttle's brokers that are registered now. A dead broker keeps its rate until a
+/// later removal.
 async fn registered_brokers(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
@@ -205,7 +222,7 @@ async fn registered_brokers(
 struct CurrentThrottleRate {
     /// The rate; `None` if the broker does not reveal it (before Kafka 2.6).
     value: Option<String>,
-    /// Whether it is set on this broker, rather than for all brokers.
+    /// Whether the rate is set on this broker, rather than as a cluster-wide default.
     own: bool,
 }
 
@@ -224,7 +241,7 @@ async fn fetch_throttle_rates(
 ) -> Result<Vec<(&'static str, Option<CurrentThrottleRate>)>> {
     let resource = ConfigResource::Broker(broker);
     let of = std::slice::from_ref(&resource);
-    let found = client.describe_configs(of, &RATES).await?;
+    let found = client.describe_configs(of, &THROTTLE_RATE_KEYS).await?;
     let entries = found.get(&resource).map_or(&[][..], Vec::as_slice);
 
     let read_rate = |key: &'static str| {
@@ -237,7 +254,7 @@ async fn fetch_throttle_rates(
         });
         (key, rate)
     };
-    Ok(RATES.into_iter().map(read_rate).collect())
+    Ok(THROTTLE_RATE_KEYS.into_iter().map(read_rate).collect())
 }
 
 async fn alter_configs_if_any(

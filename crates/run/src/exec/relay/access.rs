@@ -1,8 +1,8 @@
 //! Gives hosts SSH access to each other for one run.
 //!
-//! `hold.sh` runs on each host, reports what the host is, gets its instructions, and waits. When
-//! its input ends, for whatever reason, it removes all that it was given. So a run that is killed
-//! leaves no key behind.
+//! `hold.sh` runs on each host, describes the host, reads its instructions, and waits. When its
+//! stdin is closed, for whatever reason, it removes everything that it has installed. So a killed
+//! run leaves no key behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
@@ -15,8 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::debug;
 
-use sdtd_host::step_script::HostStatePaths;
-use sdtd_host::{InteractiveScript, RemoteHost};
+use sdtd_host::{HostStatePaths, InteractiveScript, RemoteHost};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 
@@ -27,12 +26,12 @@ use super::host_answer::{
     RelayHostAnswer, RelayPublicKey, authorized_key_line, choose_upstream_peers,
 };
 
-/// The longest that a host may take to answer. Slower ones do not take part.
-const WITHIN: Duration = Duration::from_secs(15);
-/// How many seconds a key is valid at least.
-const LASTS: u64 = 600;
+/// How long a host may take to respond. Slower hosts do not take part in the relay.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The minimum lifetime of the run's key.
+const MIN_KEY_LIFETIME_SECONDS: u64 = 600;
 /// The speed in bytes per second at which all packages can still be sent before the key expires.
-const SLOWEST: u64 = 200_000;
+const MIN_TRANSFER_RATE: u64 = 200_000;
 
 /// The hosts' temporary SSH access to each other, and who downloads from whom.
 #[derive(Default)]
@@ -50,7 +49,7 @@ impl RelayAccess {
         self.upstream_peers.get(chain)?.get(host)
     }
 
-    /// Returns `None` if the host did not answer.
+    /// Returns `None` if the host did not respond.
     pub(super) fn answer_of(&self, host: &HostName) -> Option<&RelayHostAnswer> {
         self.answers.get(host)
     }
@@ -137,13 +136,13 @@ impl PackageRelay {
         }
     }
 
-    /// Returns the scripts and answers of the hosts that answer in time.
+    /// Returns the scripts and self-descriptions of the hosts that respond in time.
     async fn start_scripts(
         &self,
         executor: &Executor,
     ) -> BTreeMap<HostName, (InteractiveScript, RelayHostAnswer)> {
         let bytes: u64 = self.chains.iter().map(|chain| chain.size).sum();
-        let lasts = LASTS + bytes / SLOWEST;
+        let lasts = MIN_KEY_LIFETIME_SECONDS + bytes / MIN_TRANSFER_RATE;
 
         let mut tasks = JoinSet::new();
         for host in self.peer_addresses.keys() {
@@ -156,7 +155,7 @@ impl PackageRelay {
             tasks.spawn(async move {
                 let remote = connected_hosts.get(&host)?;
                 let asked = start_script(&host, remote, &script_text, Duration::from_secs(lasts));
-                let started = timeout(WITHIN, asked)
+                let started = timeout(RESPONSE_TIMEOUT, asked)
                     .await
                     .inspect_err(|_| debug!(%host, "the relay's script did not answer in time"))
                     .ok()??;
@@ -166,7 +165,7 @@ impl PackageRelay {
         tasks.join_all().await.into_iter().flatten().collect()
     }
 
-    /// The script ends with its input, or after `lasts` seconds.
+    /// The script exits when its stdin is closed, or after `lasts` seconds.
     fn host_script(&self, host: &HostName, state_paths: &HostStatePaths, lasts: u64) -> String {
         let chains = self
             .chains
@@ -217,7 +216,7 @@ impl PackageRelay {
         authorized_key_line(address, incoming, &children, key)
     }
 
-    /// Finds the partial packages of earlier runs that are no beginning of the real file. They
+    /// Finds the partial packages of earlier runs that are not a prefix of the real file. They
     /// would be passed on down the chain. Returns the packages' SHA-256, by host.
     async fn find_damaged_parts(
         &self,
@@ -305,7 +304,7 @@ async fn give_instructions(
         }
     };
 
-    let serves = timeout(WITHIN, given)
+    let serves = timeout(RESPONSE_TIMEOUT, given)
         .await
         .inspect_err(|_| debug!(%host, "the relay's script did not get ready in time"))
         .ok()??;

@@ -4,29 +4,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::id::HostName;
-use sdtd_plan::packages::relay_chains::RelayChain;
+use sdtd_plan::RelayChain;
 
 /// What a host reports about itself before packages are passed on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RelayHostAnswer {
     /// The user that sdtd logs in as.
     pub user: String,
-    /// The port at which its SSH server was reached.
+    /// The port at which the host's SSH server was reached.
     pub port: Option<u16>,
-    /// Its addresses.
+    /// The host's IP addresses.
     pub addresses: BTreeSet<String>,
-    /// Whether it has an SSH client, and so can download from a peer.
+    /// Whether the host has an SSH client, and so can download from a peer.
     pub client: bool,
-    /// Whether a key can be added there, so that peers can download from it.
+    /// Whether the host's `authorized_keys` can be edited, so that peers can download from it.
     pub serves: bool,
-    /// Its public host keys, each with its type.
+    /// The public SSH host keys, each with its type.
     pub keys: BTreeSet<String>,
     /// The partial packages of earlier runs: their sizes and SHA-256, by the package's SHA-256.
     pub parts: BTreeMap<String, (u64, String)>,
 }
 
 impl RelayHostAnswer {
-    /// Adds a line of `hold.sh` to the answer, and returns whether it was the last.
+    /// Parses one output line of `hold.sh`, and returns whether it was the last.
     ///
     /// Addresses and keys end up in files of other hosts, so malformed ones are ignored, like
     /// unknown lines.
@@ -129,8 +129,8 @@ pub struct RelayPublicKey<'a> {
 /// Returns the `authorized_keys` line that lets `children` download packages; `None` if none has a
 /// usable address.
 ///
-/// The key works from their addresses only, and for one command. The host itself adds when it
-/// expires.
+/// The key works from their addresses only, and for one command. The host itself adds the option
+/// `expiry-time`.
 #[must_use]
 pub fn authorized_key_line(
     address: &str,

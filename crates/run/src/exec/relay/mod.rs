@@ -5,7 +5,7 @@
 //! 2. The key for that is valid during this run only (`access`).
 //! 3. If anything goes wrong or is slow (`speed_check`), a host gets the rest from the operator's
 //!    machine. So a relay can only save uploads, and its errors are logged, never returned.
-//! 4. The file that arrives and its check are the same in both cases.
+//! 4. A relayed package arrives in the same file as an uploaded one, and has its checksum verified.
 
 mod access;
 mod host_answer;
@@ -25,7 +25,7 @@ use tokio::sync::OnceCell;
 
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::packages::relay_chains::{RelayChain, plan_relay_chains};
+use sdtd_plan::{RelayChain, plan_relay_chains};
 use sdtd_plan_model::Plan;
 
 /// The address at which other hosts reach a host, and its SSH port if the inventory sets one.
@@ -34,7 +34,7 @@ type PeerAddress = (String, Option<u16>);
 /// When hosts pass packages on to each other, instead of getting each from this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RelayPolicy {
-    /// If this machine alone would upload for a long time.
+    /// Only if uploading everything from this machine would take a long time.
     #[default]
     WhenFaster,
     /// Whenever several hosts need the same package, to upload as little as possible.
@@ -48,7 +48,7 @@ pub struct PackageRelay {
     chains: Vec<RelayChain>,
     peer_addresses: BTreeMap<HostName, PeerAddress>,
     cluster: String,
-    /// An identifier that no other run has.
+    /// The unique ID of this run's relay.
     run: String,
     began: Instant,
     relay_policy: RelayPolicy,
@@ -149,7 +149,7 @@ impl PackageRelay {
         }
     }
 
-    /// After the last download, the run's keys are removed at once: the run may go on for hours.
+    /// After the last download, the keys are removed immediately: the run may go on for hours.
     fn finish_download(self: &Arc<Self>) {
         if self.hosts_left.fetch_sub(1, Ordering::SeqCst) == 1 {
             let this = Arc::clone(self);
@@ -165,6 +165,6 @@ impl PackageRelay {
     }
 }
 
-fn lock_ignoring_poison<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
-    what.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
-# What a host does for the one after it: the package as it comes in, from a byte on. `ssh` says which, from where, how much.
-# It waits for what is to come in and does not look for it over and over: each look would start two programs.
-# It ends where nothing has come in for two minutes though there is more to come, and where the run tidies up.
-# Its lines are joined to one line between single quotes, so it has no quotes, and every line ends as a command does.
+# Streams a package to the downstream peer while this host still receives it. The SSH command is `SHA256 OFFSET SIZE`.
+# `tail -f` follows the growing file, because polling it would start two processes each time.
+# The script ends if the incomplete file has not grown for two minutes, or if the run's cleanup removes the file.
+# The lines are joined and put in single quotes, so the code must have no quotes, and each command must end with `;`.
 # shellcheck shell=sh disable=SC2046,SC2086,SC2216
 set -f; set -- $SSH_ORIGINAL_COMMAND;
 [ $# = 3 ] && [ ${#1} = 64 ] || exit 2;

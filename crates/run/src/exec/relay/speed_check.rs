@@ -5,28 +5,28 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use sdtd_model::id::HostName;
-use sdtd_plan::packages::relay_chains::RelayChain;
+use sdtd_plan::RelayChain;
 
-/// How long a host may take to connect to a peer that has something for it. Small hosts are slow.
-const LOGIN: Duration = Duration::from_secs(12);
+/// How long a host may take to connect to a peer that has data for it. Small hosts are slow.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long a connected host gets before its speed is judged.
-const GRACE: Duration = Duration::from_secs(5);
+const WARM_UP: Duration = Duration::from_secs(5);
 /// The time over which the recent speed is computed.
-const WINDOW: Duration = Duration::from_secs(4);
+const SPEED_WINDOW: Duration = Duration::from_secs(4);
 /// How long nothing may arrive before the host stops waiting for its peer.
-const SILENT: Duration = Duration::from_secs(8);
-/// How many more bytes the peer must have. Otherwise it waits as well, and the fault is further up
-/// the chain.
-const AHEAD: u64 = 1 << 20;
-/// The peer must also be ahead by what it gets in so many seconds.
-const LAG: u64 = 2;
-/// A host that needs only so many more seconds does not switch.
-const SOON: u64 = 3;
-/// A direct upload must be so many times as fast: speeds vary.
-const CLEARLY: u64 = 2;
+const STALL_TIMEOUT: Duration = Duration::from_secs(8);
+/// How many bytes the peer must be ahead before its link is blamed. Otherwise the peer is waiting
+/// too, and the bottleneck is further up the chain.
+const MIN_PEER_LEAD_BYTES: u64 = 1 << 20;
+/// The peer must also be ahead by this many seconds of its own download.
+const MIN_PEER_LEAD_SECONDS: u64 = 2;
+/// A host that will finish within this many seconds does not switch to a direct upload.
+const MIN_REMAINING_SECONDS: u64 = 3;
+/// The factor by which a direct upload must be faster to justify a switch, since speeds vary.
+const MIN_SPEEDUP: u64 = 2;
 
-/// The seconds up to which this machine uploads alone: a relay costs a login on every host.
-const ALONE: u64 = 15;
+/// Shorter uploads are not relayed, because a relay costs an SSH handshake on every host.
+const MAX_DIRECT_UPLOAD_SECONDS: u64 = 15;
 
 /// Whether this machine alone would upload for too long. `uplink` is in bytes per second, or 0 if
 /// unknown.
@@ -35,7 +35,7 @@ pub fn is_large_upload(chains: &[RelayChain], uplink: u64) -> bool {
     let all = chains
         .iter()
         .map(|chain| chain.size * chain.hosts.len() as u64);
-    uplink == 0 || all.sum::<u64>() / uplink >= ALONE
+    uplink == 0 || all.sum::<u64>() / uplink >= MAX_DIRECT_UPLOAD_SECONDS
 }
 
 /// Why a host stops downloading from its peer.
@@ -116,11 +116,11 @@ fn bytes_per_second(bytes: u64, took: Duration) -> u64 {
 /// One host's download of a package.
 #[derive(Debug, Default)]
 struct RelayHostProgress {
-    /// When it connected to its peer.
+    /// When the host connected to its peer.
     connected_at: Option<Duration>,
-    /// Since when its peer has had clearly more than it.
+    /// Since when the peer has been clearly ahead of the host.
     behind_since: Option<Duration>,
-    /// When something last arrived.
+    /// When bytes last arrived.
     last_arrival: Duration,
     /// How many bytes had arrived at which time, for the last seconds.
     arrivals: VecDeque<(Duration, u64)>,
@@ -162,7 +162,7 @@ impl RelaySpeedCheck {
         }
     }
 
-    /// Records how many bytes a host has by now. A number lower than the last counts as that one.
+    /// Records how many bytes a host has by now. The count never decreases.
     pub fn note_arrived(&mut self, host: &HostName, now: Duration, arrived: u64) {
         let progress = self.hosts.entry(host.clone()).or_default();
         let arrived = arrived.min(self.size).max(progress.arrived_bytes());
@@ -171,7 +171,7 @@ impl RelaySpeedCheck {
         }
 
         progress.arrivals.push_back((now, arrived));
-        while progress.arrivals.len() > 2 && progress.arrivals[1].0 + WINDOW <= now {
+        while progress.arrivals.len() > 2 && progress.arrivals[1].0 + SPEED_WINDOW <= now {
             progress.arrivals.pop_front();
         }
     }
@@ -210,7 +210,7 @@ impl RelaySpeedCheck {
             .count();
         let source = self.hosts.get(peer);
         let peer_bytes = source.map_or(0, RelayHostProgress::arrived_bytes);
-        let lag = source.map_or(0, |source| source.recent_speed(now) * LAG);
+        let lag = source.map_or(0, |source| source.recent_speed(now) * MIN_PEER_LEAD_SECONDS);
         let has_peer_failed = source.is_some_and(|source| source.excluded);
 
         let progress = self.hosts.get_mut(host)?;
@@ -226,7 +226,7 @@ impl RelaySpeedCheck {
             return Some(PeerSwitchReason::Silent);
         }
 
-        let is_behind = peer_bytes >= size || peer_bytes >= arrived + AHEAD.max(lag);
+        let is_behind = peer_bytes >= size || peer_bytes >= arrived + MIN_PEER_LEAD_BYTES.max(lag);
         progress.behind_since = is_behind.then(|| progress.behind_since.unwrap_or(now));
 
         // If all waiting hosts switched, they would share the uplink.
@@ -245,19 +245,19 @@ impl RelayHostProgress {
     ) -> Option<PeerSwitchReason> {
         let behind_since = self.behind_since?;
         let Some(connected_at) = self.connected_at else {
-            return (now >= behind_since + LOGIN).then_some(PeerSwitchReason::Silent);
+            return (now >= behind_since + CONNECT_TIMEOUT).then_some(PeerSwitchReason::Silent);
         };
 
         let since = behind_since.max(connected_at);
-        if now < since + GRACE {
+        if now < since + WARM_UP {
             return None;
         }
-        if now >= since.max(self.last_arrival) + SILENT {
+        if now >= since.max(self.last_arrival) + STALL_TIMEOUT {
             return Some(PeerSwitchReason::Silent);
         }
 
         let rate = self.recent_speed(now);
-        let soon = left < rate.saturating_mul(SOON);
-        (rate * CLEARLY < direct_speed && !soon).then_some(PeerSwitchReason::Slow)
+        let soon = left < rate.saturating_mul(MIN_REMAINING_SECONDS);
+        (rate * MIN_SPEEDUP < direct_speed && !soon).then_some(PeerSwitchReason::Slow)
     }
 }

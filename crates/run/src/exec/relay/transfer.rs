@@ -18,22 +18,22 @@ use super::speed_check::is_large_upload;
 use super::{PackageRelay, RelayPolicy};
 
 /// The pause between two checks of a download's speed.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The most bytes that this machine uploads to each host at first, to measure its own speed.
-const STARTER: u64 = 8 << 20;
+const SPEED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The maximum size of the first upload to each host, which samples the uplink's speed.
+const MAX_SAMPLE_BYTES: u64 = 8 << 20;
 /// How far apart simultaneous uploads to several hosts may end.
-const TOGETHER: Duration = Duration::from_millis(200);
-/// The fewest bytes from which a speed is measured.
-const LEAST_STARTER: u64 = 64 << 10;
-/// These first uploads are together at most this part of a package.
-const STARTERS: u64 = 4;
+const SAMPLE_SETTLE_TIME: Duration = Duration::from_millis(200);
+/// The minimum size of an upload from which a speed is measured.
+const MIN_SAMPLE_BYTES: u64 = 64 << 10;
+/// The sample uploads to all hosts together are at most the package's size divided by this.
+const SAMPLE_DIVISOR: u64 = 4;
 
 /// A package that one host of a chain needs.
 struct RelayedPackage<'a> {
     /// The index of the chain.
     chain: usize,
     host: &'a HostName,
-    /// Its name and version, for people.
+    /// The package's name and version, for messages.
     what: String,
     sha256: &'a str,
     size: u64,
@@ -114,7 +114,7 @@ impl Executor {
                 return true;
             }
             // The first uploads to the other hosts add to the speed.
-            tokio::time::sleep(TOGETHER).await;
+            tokio::time::sleep(SAMPLE_SETTLE_TIME).await;
             let uplink = super::lock_ignoring_poison(&relay.uplink).bytes_per_second();
             let is_worthwhile = is_large_upload(&relay.chains, uplink);
             debug!(
@@ -149,7 +149,7 @@ impl Executor {
         pulled.is_ok()
     }
 
-    /// The error is the reason, for people.
+    /// The error is the reason of the failure, for the user.
     async fn pull_from_peer(
         &self,
         relay: &PackageRelay,
@@ -203,7 +203,7 @@ impl Executor {
         peer: &HostName,
     ) -> String {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(SPEED_CHECK_INTERVAL).await;
             if self.is_stopped() {
                 return "the run was interrupted".to_owned();
             }
@@ -238,7 +238,7 @@ impl Executor {
         });
     }
 
-    /// Returns `None` if the peer did not answer, or its address is unknown.
+    /// Returns `None` if the peer did not respond, or its address is unknown.
     fn pull_script(
         &self,
         relay: &PackageRelay,
@@ -267,7 +267,7 @@ impl Executor {
         ];
         let assignments = variables.map(|(name, value)| format!("{name}={}\n", quote(value)));
 
-        // In a subshell, so that the exit code after it is reported.
+        // `pull.sh` calls `exit`. In a subshell, that lets `run_script` still report the exit code.
         Some(format!(
             "({}{}\n)",
             assignments.concat(),
@@ -284,7 +284,7 @@ impl Executor {
         remote: &RemoteHost,
     ) {
         let hosts = relay.chains[package.chain].hosts.len() as u64;
-        let size = STARTER.min(package.size / (STARTERS * hosts));
+        let size = MAX_SAMPLE_BYTES.min(package.size / (SAMPLE_DIVISOR * hosts));
         let known = super::lock_ignoring_poison(&relay.uplink).bytes_per_second() > 0;
         let (Some(file), Some(state_paths)) = (
             self.packages.get(package.sha256),
@@ -292,7 +292,7 @@ impl Executor {
         ) else {
             return;
         };
-        if known || size < LEAST_STARTER {
+        if known || size < MIN_SAMPLE_BYTES {
             return;
         }
 

@@ -1,4 +1,4 @@
-# Listens on ports of an address until its input ends. Prints a line for each port that was free, then `ready`.
+# Listens on ports of an address until stdin is closed. Prints a line for each port that was free, then `ready`.
 use strict;
 use warnings;
 use Socket;
@@ -10,7 +10,7 @@ my @listeners;
 for my $port (@ports) {
     socket(my $listener, PF_INET, SOCK_STREAM, 0) or next;
     setsockopt($listener, SOL_SOCKET, SO_REUSEADDR, 1);
-    # Behind a translation of addresses, the host does not have the one that others use.
+    # Behind NAT, the address that peers use is not a local one, so bind to all interfaces.
     my $bound = ($own && bind($listener, sockaddr_in($port, $own)))
         || ($!{EADDRNOTAVAIL} && bind($listener, sockaddr_in($port, INADDR_ANY)));
     next unless $bound && listen($listener, 64);

@@ -12,28 +12,27 @@ use tracing::debug;
 
 use sdtd_facts::Facts;
 use sdtd_host::{ConnectedHosts, InteractiveScript, RemoteHost};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_plan::check;
-use sdtd_plan::check::{CheckVerdict, ConnectionFailure, HostCheck, RequiredConnection};
-use sdtd_plan::hosts::firewall::awaits_admission;
-use sdtd_plan::view::cluster_view::cluster_view;
-use sdtd_plan::{PlanInput, planner};
+use sdtd_plan::{
+    CheckVerdict, ConnectionFailure, HostCheck, PlanInput, RequiredConnection, awaits_admission,
+    cluster_view, connection_checks, missing_perl_check, problems_with_verdict, rendered_files,
+    required_connections,
+};
 use sdtd_plan_model::{ClusterView, InstanceView};
 
+use crate::error::{RunError, fail_if_any};
 use crate::session::Session;
-
-use super::planner::plan_failure;
 
 const LISTEN: &str = include_str!("listen.pl");
 const DIAL: &str = include_str!("dial.pl");
-/// The longest that a host listens, and that it may take until it does.
-const LISTENS_FOR: Duration = Duration::from_secs(25);
-const LISTENS_WITHIN: Duration = Duration::from_secs(8);
-/// The longest that a host may take to connect to all others.
-const DIALS_WITHIN: Duration = Duration::from_secs(15);
-/// The answer of a host without Perl.
+/// The time after which a test listener is killed.
+const MAX_LISTENER_LIFETIME: Duration = Duration::from_secs(25);
+/// How long a test listener may take to bind its ports.
+const LISTENER_START_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long a host may take to connect to all other hosts.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
+/// The line that a host without Perl prints.
 const NO_PERL: &str = "no-perl";
 
 /// The results of connection tests between hosts.
@@ -60,12 +59,12 @@ pub async fn check_connections(
     session: &Session,
     input: PlanInput<'_>,
     concerns: impl Fn(&InstanceView) -> bool,
-) -> Result<Vec<HostCheck>, CommandFailure> {
+) -> Result<Vec<HostCheck>, RunError> {
     let facts = input.facts;
-    let files = planner::rendered_files(input).map_err(plan_failure)?;
+    let files = rendered_files(input)?;
 
     let view = cluster_view(input);
-    let mut connections = check::required_connections(
+    let mut connections = required_connections(
         input.cluster,
         &session.config.catalog,
         &view,
@@ -73,11 +72,13 @@ pub async fn check_connections(
         concerns,
     );
     connections.retain(|connection| !has_other_listener(connection, &view, facts));
-    connections.retain(|one| !awaits_admission(input.cluster, facts, &one.from, &one.to));
+    connections.retain(|connection| {
+        !awaits_admission(input.cluster, facts, &connection.from, &connection.to)
+    });
 
     let tried = test_connections(&session.fleet.hosts(), connections).await;
-    let mut checks = check::connection_checks(input.cluster, &tried.results);
-    checks.extend(tried.without_perl.iter().map(check::missing_perl_check));
+    let mut checks = connection_checks(input.cluster, &tried.results);
+    checks.extend(tried.without_perl.iter().map(missing_perl_check));
     Ok(checks)
 }
 
@@ -86,7 +87,7 @@ pub async fn check_connections(
 pub(super) async fn require_connections(
     session: &Session,
     input: PlanInput<'_>,
-) -> Result<(), CommandFailure> {
+) -> Result<(), RunError> {
     let facts = input.facts;
     let hosts = session.fleet.hosts();
     let over_ssh = |host: &HostName| {
@@ -106,8 +107,8 @@ pub(super) async fn require_connections(
     }
 
     let checks = check_connections(session, input, is_new).await?;
-    let problems = check::problems_with_verdict(&checks, CheckVerdict::Fail);
-    CommandFailure::if_any(FailureKind::Failed, problems)
+    let problems = problems_with_verdict(&checks, CheckVerdict::Fail);
+    fail_if_any(problems)
 }
 
 /// Whether a program that is not the cluster's listens on a connection's target port.
@@ -126,7 +127,7 @@ fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts
     is_taken && !view.members.iter().any(is_own)
 }
 
-/// Tests all connections at once. Those with an inconclusive result are left out.
+/// Tests all connections concurrently. Those with an inconclusive result are left out.
 pub async fn test_connections(
     connected_hosts: &ConnectedHosts,
     connections: Vec<RequiredConnection>,
@@ -217,12 +218,12 @@ async fn listen_on_free_ports(
     let arguments = std::iter::once(address.to_owned()).chain(ports.iter().map(u16::to_string));
     let script = perl_command(LISTEN, arguments);
     let mut script = remote?
-        .start_interactive_script(&script, LISTENS_FOR)
+        .start_interactive_script(&script, MAX_LISTENER_LIFETIME)
         .await
         .inspect_err(|error| debug!(%address, %error, "could not start a test listener"))
         .ok()??;
 
-    let answer = async {
+    let bound_ports = async {
         let mut free = BTreeSet::new();
         while let Some(line) = script.read_line().await.ok()? {
             match line.strip_prefix("listening ") {
@@ -233,7 +234,7 @@ async fn listen_on_free_ports(
         }
         None
     };
-    let Ok(Some(ports)) = tokio::time::timeout(LISTENS_WITHIN, answer).await else {
+    let Ok(Some(ports)) = tokio::time::timeout(LISTENER_START_TIMEOUT, bound_ports).await else {
         debug!(%address, "a test listener ended, or did not get ready in time");
         return None;
     };
@@ -259,7 +260,7 @@ async fn connect_to_targets(
     };
     let script = format!("(\n{}\n)", perl_command(DIAL, targets.into_iter()));
     let ended = remote?
-        .run_script(&script, DIALS_WITHIN, &mut parse_result_line)
+        .run_script(&script, DIAL_TIMEOUT, &mut parse_result_line)
         .await;
 
     // If the host is lost meanwhile, the next request to it reports that.

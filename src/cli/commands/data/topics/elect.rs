@@ -4,8 +4,8 @@
 use clap::Args;
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::LeaderlessPartition;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_run::observe::observe_majority;
@@ -59,13 +59,13 @@ pub(crate) async fn run_elect_command(
     opened: OpenedInventory,
     args: &ElectArgs,
 ) -> CommandResult {
-    let what = parse_scope(&args.what).map_err(|cause| {
+    let scope = parse_scope(&args.what).map_err(|cause| {
         CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InvalidArgument, cause)
     })?;
     if !args.unclean {
         let cause = format!(
             "without a replica in sync, {} only gets a leader by an unclean election, which can lose messages",
-            what.topic
+            scope.topic
         );
         let help = "start a host that has the data; if they are lost for good, add `--unclean`";
         return Err(CommandFailure::new(
@@ -78,19 +78,19 @@ pub(crate) async fn run_elect_command(
     let quiet = global.without_screen().without_stragglers();
     let policy = UnreachablePolicy::OutOfReach;
     let run = begin_run_with(&quiet, opened, "topics", policy, RootNeed::IfFree).await?;
-    let result = elect_leaders(global, &what, &run).await;
+    let result = elect_leaders(global, &scope, &run).await;
     run.close().await;
     Ok(result?)
 }
 
 async fn elect_leaders(
     global: &GlobalArgs,
-    what: &ElectionScope,
+    scope: &ElectionScope,
     run: &CommandRun,
 ) -> Result<(), CommandFailure> {
     let observed = observe_majority(&run.session).await?;
     let service = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
-    let ElectionScope { topic, partition } = what;
+    let ElectionScope { topic, partition } = scope;
     service.find_topic(topic).await?;
 
     let to_refusal = |problem| CommandFailure::new(FailureKind::Refused, problem);
@@ -111,7 +111,7 @@ async fn elect_leaders(
         ));
     }
 
-    let partitions: Vec<i32> = found.iter().map(|one| one.index).collect();
+    let partitions: Vec<i32> = found.iter().map(|partition| partition.index).collect();
     let change = elections.unclean_election_change(service.driver_request(), topic, &partitions);
     print_planned_leaders(global, &found)?;
     confirm_losses(global, run, topic).await?;
@@ -176,7 +176,7 @@ fn partition_row(partition: &LeaderlessPartition) -> Vec<String> {
     ]
 }
 
-/// Joins the IDs of brokers with blanks.
+/// Joins broker IDs with spaces.
 pub(super) fn join_ids(ids: &[i32]) -> String {
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     ids.join(" ")
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_may_have_one_of_its_partitions_behind_a_colon() {
+    fn scope_parses_topic_with_optional_partition() {
         let parsed = |text| parse_scope(text).map(|part| (part.topic, part.partition));
         assert_eq!(parsed("a.b_c-d"), Ok(("a.b_c-d".to_owned(), None)));
         assert_eq!(parsed("clicks:3"), Ok(("clicks".to_owned(), Some(3))));

@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::TopicInfo;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
 use sdtd_model::{DesiredTopic, FEW_REPLICAS_KEY, TopicKeys};
-use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
+use sdtd_plan::recorded_topic_keys;
 use sdtd_plan_model::{ClusterView, ResourceChange};
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_majority;
@@ -162,17 +162,17 @@ impl TopicsCommand {
 
 /// Runs `sdtd topics`.
 pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -> CommandResult {
-    let mut what = args.what.clone();
-    let inventory = what.take_inventory()?;
-    if let TopicsCommand::List { .. } | TopicsCommand::Describe { .. } = what {
+    let mut command = args.what.clone();
+    let inventory = command.take_inventory()?;
+    if let TopicsCommand::List { .. } | TopicsCommand::Describe { .. } = command {
         return with_services(global, &inventory, "topics", async |run, observed| {
-            run_topic_subcommand(global, &what, run, observed).await
+            run_topic_subcommand(global, &command, run, observed).await
         })
         .await;
     }
 
     let opened = open_inventory(global, &inventory)?;
-    if let TopicsCommand::Elect(args) = &what {
+    if let TopicsCommand::Elect(args) = &command {
         return run_elect_command(global, opened, args).await;
     }
 
@@ -186,7 +186,7 @@ pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -
     .await?;
 
     let result = match observe_majority(&run.session.without_events()).await {
-        Ok(observed) => run_topic_subcommand(global, &what, &run, &observed).await,
+        Ok(observed) => run_topic_subcommand(global, &command, &run, &observed).await,
         Err(failure) => Err(failure.into()),
     };
     let exit = result
@@ -202,7 +202,7 @@ pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -
 
 async fn run_topic_subcommand(
     global: &GlobalArgs,
-    what: &TopicsCommand,
+    command: &TopicsCommand,
     run: &CommandRun,
     observed: &Observed,
 ) -> CommandResult {
@@ -211,7 +211,7 @@ async fn run_topic_subcommand(
         report::print_note(&format!("{host}: {error}"));
     }
 
-    match what {
+    match command {
         TopicsCommand::List { all, .. } => {
             let mut topics = handle.list_topics().await?;
             topics.retain(|topic| *all || !topic.internal);
@@ -279,7 +279,7 @@ async fn run_topic_subcommand(
                 config: config.iter().cloned().collect(),
             };
 
-            let mut keys = BTreeSet::from_iter(delete_config.iter().cloned());
+            let mut keys = delete_config.iter().cloned().collect::<BTreeSet<_>>();
             // Also if the topic has these replicas already: an interrupted run may have added them.
             keys.extend(replication.map(|_| FEW_REPLICAS_KEY.to_owned()));
             let managed = [(name.clone(), keys)].into();
@@ -334,7 +334,7 @@ fn check_deleted_keys(
     Ok(())
 }
 
-/// A deleted key can shorten the retention too: the topic then has that of the brokers.
+/// A deleted key can shorten the retention too: the topic falls back to the broker default.
 async fn warn_of_shorter_retention(
     service: &ServiceHandle,
     topic: &TopicInfo,
@@ -358,8 +358,8 @@ async fn warn_of_shorter_retention(
     Ok(())
 }
 
-/// One replica for each instance that serves clients, and three at most. Those on hosts that are
-/// off can't take one.
+/// Returns the default replication factor: the number of brokers, but at most three. Brokers on
+/// unreachable hosts don't count, since they can't be assigned a replica.
 fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
     let brokers = view.client_facing_instances(service);
     let reachable = brokers.filter(|broker| view.is_host_reachable(broker));
@@ -502,7 +502,7 @@ async fn confirm_and_change_topics(
 
 /// Fails unless a second comparison has succeeded, and found only changes that were shown.
 ///
-/// It may find fewer: the service continues by itself to move the replicas of an interrupted run.
+/// Fewer changes are fine: an interrupted run's reassignment continues in the background.
 fn check_no_new_changes<T: PartialEq>(
     shown: &[T],
     compared: Result<Vec<T>, Problem>,
@@ -579,11 +579,12 @@ fn print_outcome(
     text: &str,
 ) -> Result<(), CommandFailure> {
     let mut out = standard_output();
-    match global.json {
-        true => out.write_json(document),
-        false => out.write_line(text),
-    }
-    .map_err(output_error)
+    let written = if global.json {
+        out.write_json(document)
+    } else {
+        out.write_line(text)
+    };
+    written.map_err(output_error)
 }
 
 #[cfg(test)]
@@ -607,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_may_end_between_the_comparisons_but_no_change_may_appear() {
+    fn recheck_allows_finished_changes_and_rejects_new_ones() {
         let shown = ["replicas 2 -> 3"];
         assert_eq!(check_no_new_changes(&shown, Ok(Vec::new())), Ok(()));
         let refusal = check_no_new_changes(&shown, Ok(vec!["replicas 4 -> 3"])).unwrap_err();
@@ -615,7 +616,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_has_no_more_replicas_than_there_are_members_that_hold_them() {
+    fn default_replication_is_broker_count_up_to_three() {
         let catalog = Catalog::load(&[]).unwrap();
         let keeps_topics = |service: &&ServiceName| {
             let folder = catalog.service_folder(service);

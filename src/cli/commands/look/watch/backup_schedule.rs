@@ -1,10 +1,10 @@
 //! The backups that `sdtd watch` makes.
 //!
-//! 1. A backup is due when the folder's newest complete one of the whole cluster is older than the
-//!    interval, whoever made it.
+//! 1. A backup is due when the folder's newest complete backup of the whole cluster is older than
+//!    the interval, whoever made it.
 //! 2. A failure is kept in a file, from which the checks raise the alert, until the folder has a
 //!    recent backup.
-//! 3. A failed backup is tried again after 30 minutes, or after the interval if that is shorter.
+//! 3. A failed backup is retried after 30 minutes, or after the interval if that is shorter.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,12 +13,11 @@ use anyhow::Context;
 use clap::Args;
 use tracing::debug;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_backup::{BackupFolder, BackupLocation, BackupOptions};
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::unix_time_seconds;
-use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::alerts::Alert;
-use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
+use sdtd_monitor::{Alert, AlertKind};
+use sdtd_traffic::{format_local_time, now_ms, parse_duration};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -30,8 +29,8 @@ use crate::cli::error::CommandResult;
 use crate::cli::output::print_text;
 use crate::report::{format_bytes, standard_output};
 
-/// The longest pause after a failed backup.
-const RETRY_AFTER: Duration = Duration::from_secs(1800);
+/// The maximum delay before a failed backup is retried.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(1800);
 
 #[derive(Debug, Args)]
 pub struct BackupSchedule {
@@ -67,7 +66,7 @@ impl BackupSchedule {
         let state_folder = state_folder_of(&opened);
         let mut run = begin_silent_run(global, opened, "watch").await?;
 
-        let retry_after_s = self.backup_every.min(RETRY_AFTER).as_secs();
+        let retry_after_s = self.backup_every.min(MAX_RETRY_DELAY).as_secs();
         let has_just_failed = self
             .read_alert(&state_folder)
             .is_some_and(|alert| !alert.has_lasted(retry_after_s, unix_time_seconds()));
@@ -121,7 +120,8 @@ impl BackupSchedule {
         let folder = BackupFolder::open(&run.session, location)?;
         let (backups, _) = folder.list_backups().await?;
         let now = unix_time_seconds();
-        // A timer with the same interval finds the last backup a little younger than that.
+        // Allow 5 % slack: when a timer with the same interval fires, the last backup is slightly
+        // younger than the interval, and the next backup would be skipped.
         let recent = self.backup_every.as_secs() - self.backup_every.as_secs() / 20;
         Ok(backups.iter().map(|backup| &backup.manifest).any(|saved| {
             saved.cluster == run.session.inventory.name
@@ -169,7 +169,7 @@ fn state_folder_of(opened: &OpenedInventory) -> PathBuf {
     opened.dirs.cluster_state_folder(cluster)
 }
 
-/// Returns the file with the alert about the last backup, or `null` if that has succeeded.
+/// Returns the path of the file with the last backup's alert. It contains `null` after a success.
 fn alert_file(state_folder: &Path) -> PathBuf {
     state_folder.join("backup-alert.json")
 }

@@ -1,10 +1,10 @@
 //! `sdtd watch`: checks the cluster every few minutes, and sends each alert once, and one message
 //! when it is over.
 //!
-//! 1. A check looks until every new condition with a delay of at most a minute has lasted or ended.
+//! 1. A check polls until every new alert with a delay of at most a minute has fired or cleared.
 //! 2. While a run of sdtd holds the cluster's lock, a check sends only alerts that no run causes.
-//! 3. What was sent is kept in a file, so separate checks from a timer behave as one program. What
-//!    could not be sent is sent again by the next check.
+//! 3. Sent alerts are recorded in a file, so separate checks from a timer behave like one process.
+//!    The next check retries failed deliveries.
 //! 4. Checks go on during a backup. With `--once` the backup comes first, so that the check reports
 //!    its failure.
 
@@ -16,14 +16,13 @@ use anyhow::Context;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::unix_time_seconds;
-use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::alerts::{Alert, AlertTracker, OpenAlerts};
-use sdtd_monitor::{ClusterSnapshot, Collector};
+use sdtd_monitor::{Alert, AlertKind, AlertTracker, ClusterSnapshot, Collector, OpenAlerts};
+use sdtd_run::RunError;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::prepare::{DeployOptions, PackagePolicy, RequestedAction, prepare_plan};
-use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
+use sdtd_traffic::{format_local_time, now_ms, parse_duration};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -41,7 +40,7 @@ use crate::report::{print_failure, standard_output};
 use self::backup_schedule::BackupSchedule;
 
 /// The longest delay of an alert for which a check waits; longer ones span several checks.
-const LONGEST_WAIT_S: u64 = 60;
+const MAX_ALERT_WAIT_S: u64 = 60;
 
 #[derive(Debug, Args)]
 pub struct WatchArgs {
@@ -152,7 +151,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
     let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
     let mut current = memory.tracker.current_alerts().to_vec();
 
-    // A plan would also start what is down, so it shows drift only in a cluster without outages.
+    // A plan would also start stopped instances, so it indicates drift only if there is no outage.
     let can_plan =
         !snapshot.has_active_run() && !current.iter().any(|alert| alert.kind.is_outage());
     let open = memory.open.0.iter();
@@ -195,21 +194,22 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
     save_alert_memory(&path, &memory).with_context(|| format!("can't write {}", path.display()))?;
     print_check(global, has_active_run, &memory.open.0)?;
     result?;
-    match memory.open.0.is_empty() {
-        true => Ok(()),
-        false => Err(CommandError::Reported(FailureKind::Unverified)),
+    if memory.open.0.is_empty() {
+        Ok(())
+    } else {
+        Err(CommandError::Reported(FailureKind::Unverified))
     }
 }
 
-/// Samples into `tracker` until new alerts with a short delay have lasted or ended, and returns the
-/// last snapshot. It does not wait while a run is active.
+/// Samples into `tracker` until new alerts with a short delay have fired or cleared, and returns
+/// the last snapshot. It does not wait while a run is active.
 async fn wait_for_pending_alerts(
     collector: &Collector,
     args: &WatchArgs,
     tracker: &mut AlertTracker,
 ) -> ClusterSnapshot {
     let mut snapshot = collector.snapshot_with_rates().await;
-    let deadline = unix_time_seconds() + 2 * LONGEST_WAIT_S;
+    let deadline = unix_time_seconds() + 2 * MAX_ALERT_WAIT_S;
     loop {
         let now = unix_time_seconds();
         tracker.add_snapshot(&snapshot, now);
@@ -219,7 +219,7 @@ async fn wait_for_pending_alerts(
         }
         let is_pending = tracker.current_alerts().iter().any(|alert| {
             let delay_s = alert.effective_delay_s(args.alert_after);
-            delay_s <= LONGEST_WAIT_S && !alert.has_lasted(delay_s, now)
+            delay_s <= MAX_ALERT_WAIT_S && !alert.has_lasted(delay_s, now)
         });
         if !is_pending || now >= deadline {
             return snapshot;
@@ -242,8 +242,8 @@ async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
                 sdtd_model::text_for_people::join_first(titles, 3, "; ")
             )
         }
-        Err(failure) if failure.kind == FailureKind::Refused => failure.to_string(),
-        Err(failure) => return Err(failure),
+        Err(error @ RunError::Refused(_)) => error.to_string(),
+        Err(error) => return Err(error.into()),
     };
     Ok(Some(Alert {
         cause,
@@ -277,7 +277,10 @@ fn print_check(
         [] => "no alerts".to_owned(),
         _ => format!(
             "open: {}",
-            Vec::from_iter(open.iter().map(Alert::sentence)).join("; ")
+            open.iter()
+                .map(Alert::sentence)
+                .collect::<Vec<_>>()
+                .join("; ")
         ),
     };
     print_text(&format!("{}  {result}", format_local_time(now_ms())))

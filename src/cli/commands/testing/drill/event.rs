@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use sdtd_model::error::CommandFailure;
+use crate::failure::CommandFailure;
 
 use crate::cli::output::output_error;
 use crate::report::standard_output;

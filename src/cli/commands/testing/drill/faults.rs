@@ -7,17 +7,16 @@ use anyhow::Context;
 use clap::Args;
 use serde::Serialize;
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
-use sdtd_drill::drill_context::DrillContext;
-use sdtd_drill::drill_run::{DrillOutcome, DrillReport, run_drill};
-use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
-use sdtd_drill::history::count_lost_messages;
+use sdtd_drill::{
+    DrillContext, DrillOutcome, DrillReport, DrillSpec, FaultSpec, count_lost_messages, run_drill,
+};
 use sdtd_inventory::HostConnection;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::text_for_people::group_digits;
-use sdtd_plan::hosts::paths::HostPaths;
+use sdtd_plan::HostPaths;
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_all;
 
@@ -143,22 +142,22 @@ fn without_data_loss(mut drills: Vec<DrillSpec>) -> Vec<DrillSpec> {
     drills
 }
 
-/// Loads and checks a drill: from a file if `what` ends in `.yaml` or `.yml`, else from the
-/// catalog.
-fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure> {
-    let path = Path::new(what);
+/// Loads and checks a drill: from a file if `name_or_path` ends in `.yaml` or `.yml`, else from
+/// the catalog.
+fn find_drill(catalog: &Catalog, name_or_path: &str) -> Result<DrillSpec, CommandFailure> {
+    let path = Path::new(name_or_path);
     let is_file = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
     let read = if is_file {
         let text = std::fs::read_to_string(path).map_err(|e| {
             invalid_drill_error(Problem::new(
                 ErrorCode::LocalFileFailed,
-                format!("{what}: {e}"),
+                format!("{name_or_path}: {e}"),
             ))
         })?;
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
-        DrillSpec::parse(&name, what, &text)
+        DrillSpec::parse(&name, name_or_path, &text)
     } else {
-        let file = catalog.drills().get(what).ok_or_else(|| {
+        let file = catalog.drills().get(name_or_path).ok_or_else(|| {
             let names: Vec<&str> = catalog.drills().keys().map(String::as_str).collect();
             let help = format!(
                 "the drills are {}; or name a file that ends in .yaml",
@@ -167,12 +166,12 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
             invalid_drill_error(
                 Problem::new(
                     ErrorCode::InvalidDrill,
-                    format!("there is no drill `{what}`"),
+                    format!("there is no drill `{name_or_path}`"),
                 )
                 .with_help(help),
             )
         })?;
-        DrillSpec::parse(what, &file.origin, &file.text)
+        DrillSpec::parse(name_or_path, &file.origin, &file.text)
     };
 
     let drill = read.map_err(invalid_drill_error)?;
@@ -184,7 +183,7 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
         .map_err(invalid_drill_error)
 }
 
-/// A drill's name becomes part of a topic's name, and must fit there.
+/// A drill's name becomes part of a topic name, so its length and characters are restricted.
 fn check_drill_name(drill: &DrillSpec) -> Result<(), Problem> {
     let is_letter = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if drill.name.len() <= 60 && drill.name.chars().all(is_letter) {
@@ -234,9 +233,10 @@ async fn run_drills(
         }
     }
 
-    let kind = match context.stop.is_requested() {
-        true => Some(FailureKind::Interrupted),
-        false => failure_kind(&reports),
+    let kind = if context.stop.is_requested() {
+        Some(FailureKind::Interrupted)
+    } else {
+        failure_kind(&reports)
     };
     drop(context);
 
@@ -262,7 +262,7 @@ async fn run_drills(
     kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
 }
 
-/// Keeps a drill for `sdtd report`, unless it did not run to its end.
+/// Saves a drill's result for `sdtd report`, unless the drill was skipped or interrupted.
 fn keep_for_reports(run: &CommandRun, drill: &DrillSpec, report: &DrillReport) {
     if report.ended == DrillOutcome::NotHere || run.session.stop.is_requested() {
         return;
@@ -286,7 +286,12 @@ async fn confirm_drills(
     }
     run.events.flush().await;
     for drill in drills {
-        let roles = Vec::from_iter(drill.target.roles.iter().map(|role| role.0.to_string()));
+        let roles: Vec<_> = drill
+            .target
+            .roles
+            .iter()
+            .map(|role| role.0.to_string())
+            .collect();
         print_text(&format!(
             "  1. Write numbered messages to a new topic, and record each acknowledgement.\n  \
          2. {} (one member of {}).\n  \
@@ -304,7 +309,7 @@ fn failure_kind(reports: &[DrillReport]) -> Option<FailureKind> {
     let any_made = reports.iter().any(|r| r.ended != DrillOutcome::NotHere);
     match (bad, any_made) {
         (true, _) => Some(FailureKind::Unverified),
-        // Nothing was proven.
+        // No drill was applicable, so the run must not count as a success.
         (_, false) => Some(FailureKind::Usage),
         _ => None,
     }
@@ -376,7 +381,7 @@ async fn drill_context(
         service: handle.service,
         action: handle.action,
         driver: handle.driver,
-        places: host_state_paths(cluster),
+        state_paths: host_state_paths(cluster),
         fault_folders,
         ssh_ports,
         self_invocation: self_invocation(global, &run.path)?,

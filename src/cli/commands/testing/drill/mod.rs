@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::drill::{
     LoadCheck, LoadPhase, LoadSpec, LoadStarted, LoadSummary, LoadVerdict, PreparedLoad, ReadPass,
     TimeWindow,
 };
 use sdtd_model::StopSignal;
-use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::Problem;
 use sdtd_model::units::{self, SizeBase};
 use sdtd_run::observe::observe_all;
@@ -31,6 +31,9 @@ use crate::report::{StatusMark, count_noun, format_duration, standard_output};
 use self::event::print_event;
 use self::faults::{DrillAllArgs, DrillRunArgs, run_all, run_list, run_one};
 use self::setup::{find_drill_service, open_for_drills};
+
+/// The time after which an unacknowledged message counts as unknown: it may be stored or not.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub struct DrillArgs {
@@ -80,9 +83,6 @@ struct LoadArgs {
     /// Size of a message in bytes.
     #[arg(long, default_value_t = 200, value_parser = parse_message_size)]
     size: u32,
-    /// Seconds after which a message counts as unknown: it may be stored or not.
-    #[arg(long, default_value_t = 120, value_parser = parse_message_timeout)]
-    timeout: u64,
     /// Create a topic that can lose acknowledged messages, to test that `drill check` notices: one replica in sync is
     /// enough, and unclean elections are allowed.
     #[arg(long)]
@@ -117,13 +117,6 @@ fn parse_message_size(text: &str) -> Result<u32, &'static str> {
     match units::parse_size(text, SizeBase::Decimal).map(u32::try_from) {
         Ok(Ok(size @ ..=500_000)) => Ok(size),
         _ => Err("write a size of at most 500K"),
-    }
-}
-
-fn parse_message_timeout(text: &str) -> Result<u64, &'static str> {
-    match units::parse_seconds(text) {
-        Ok(seconds @ 1..=3600) => Ok(seconds),
-        _ => Err("write a duration from 1s to 1h"),
     }
 }
 
@@ -166,8 +159,8 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
     let begun = loader.started_event();
     stop_on_signal(&stop).map_err(output_error)?;
     print_start(global, args, &begun)?;
-    let sum = loader.run(stop).await.map_err(drill_failure)?;
-    print_end(global, &sum)?;
+    let summary = loader.run(stop).await.map_err(drill_failure)?;
+    print_end(global, &summary)?;
     Ok(())
 }
 
@@ -186,7 +179,7 @@ async fn prepare_load(
         size: usize::try_from(args.size).unwrap_or_default(),
         record: args.record.clone(),
         seconds: args.seconds,
-        timeout: Duration::from_secs(args.timeout),
+        timeout: MESSAGE_TIMEOUT,
         may_lose: args.may_lose,
     };
 
@@ -241,12 +234,12 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
         });
     }
 
-    // Only a pipe or socket has a writer that can close it; /dev/null is at its end at once.
+    // Only a pipe or socket has a writer that can close it; /dev/null is at EOF immediately.
     use std::os::unix::fs::FileTypeExt as _;
     let input = std::fs::metadata("/dev/stdin");
     if input.is_ok_and(|m| m.file_type().is_fifo() || m.file_type().is_socket()) {
         let stop = stop.clone();
-        // A thread that nobody waits for: it may read for ever.
+        // The thread is detached, since the read may block forever.
         std::thread::spawn(move || {
             let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
             stop.request();
@@ -279,13 +272,13 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
     if verdict.good { Ok(()) } else { Err(bad) }
 }
 
-/// Checks a finished load for lost messages. That moves leaders, so it takes the lock. A bad
-/// verdict is `Ok` too.
+/// Checks a finished load for lost messages. The check moves partition leaders, so it takes the
+/// cluster lock. A failed verdict is returned as `Ok` too.
 async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdict, CommandFailure> {
     let observed = observe_all(&run.session).await?;
     let service = find_drill_service(run, &observed)?;
     let window = args.from.zip(args.to);
-    let ask = LoadCheck {
+    let check = LoadCheck {
         record: args.record.clone(),
         window: window.map(|(from, to)| TimeWindow { from, to }),
         least: args.min_acked,
@@ -296,7 +289,7 @@ async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdic
     let load_test = service.driver.require_load_test().map_err(drill_failure)?;
     let verdict = run
         .with_lock(&observed, async |_| {
-            load_test.judge_load(service.driver_request(), &ask).await
+            load_test.judge_load(service.driver_request(), &check).await
         })
         .await?;
     verdict.map_err(drill_failure)

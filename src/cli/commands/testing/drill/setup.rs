@@ -1,7 +1,7 @@
 //! What each run of `sdtd drill` needs first: a cluster that allows drills, and a service that
 //! supports them.
 
-use sdtd_model::error::{CommandFailure, FailureKind};
+use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_run::Observed;

@@ -1,9 +1,9 @@
-//! The fewest replicas that can be copied, found another way: a network with every partition and unit in it,
-//! filled by cheapest paths; or by trying all there is.
+//! Reference solvers for the minimum number of copied replicas: a minimum-cost flow with a node for
+//! every partition and unit (successive shortest paths), and an exhaustive search.
 
 use super::{AssignableBroker, AssignedPartition, staying};
 
-const UNEVEN: i64 = 1_000_000;
+const IMBALANCE_COST: i64 = 1_000_000;
 
 #[derive(Default)]
 struct Network {
@@ -17,13 +17,13 @@ impl Network {
         self.nodes - 1
     }
 
-    /// An edge and the way back.
-    fn edge(&mut self, from: usize, to: usize, room: i64, cost: i64) {
-        self.edges.push((from, to, room, cost));
+    /// Adds an edge and its residual edge.
+    fn edge(&mut self, from: usize, to: usize, capacity: i64, cost: i64) {
+        self.edges.push((from, to, capacity, cost));
         self.edges.push((to, from, 0, -cost));
     }
 
-    /// Sends as much as goes, always the cheapest way.
+    /// Sends the maximum flow, always along the cheapest path, and returns its value.
     fn fill(&mut self, source: usize, sink: usize) -> i64 {
         let mut flow = 0;
         loop {
@@ -33,9 +33,11 @@ impl Network {
             let mut changed = true;
             while changed {
                 changed = false;
-                for (n, (from, to, room, cost)) in self.edges.iter().enumerate() {
+                for (n, (from, to, capacity, cost)) in self.edges.iter().enumerate() {
                     let far = i64::MAX / 4;
-                    if *room > 0 && distance[*from] < far && distance[*from] + cost < distance[*to]
+                    if *capacity > 0
+                        && distance[*from] < far
+                        && distance[*from] + cost < distance[*to]
                     {
                         distance[*to] = distance[*from] + cost;
                         by[*to] = n;
@@ -58,7 +60,7 @@ impl Network {
     }
 }
 
-/// How far loads are from their targets.
+/// Returns the total distance of the brokers' loads from a balanced load.
 pub(super) fn uneven(loads: &[usize]) -> usize {
     let total: usize = loads.iter().sum();
     let (least, most) = (total / loads.len(), total.div_ceil(loads.len()));
@@ -70,9 +72,9 @@ fn unit(broker: &AssignableBroker) -> String {
     broker.unit.clone().unwrap_or_else(|| broker.id.to_string())
 }
 
-/// The fewest replicas copied, and how uneven loads must stay; none where some partition has more copies
-/// than there are units, and units are more than one.
-pub(super) fn fewest(
+/// Returns the minimum number of copied replicas, and the imbalance that remains. Returns `None` if
+/// there are several units and some partition has more replicas than units.
+pub(super) fn min_cost_flow(
     brokers: &[AssignableBroker],
     partitions: &[AssignedPartition],
 ) -> Option<(usize, usize)> {
@@ -90,10 +92,10 @@ pub(super) fn fewest(
     let total: usize = partitions.iter().map(|p| p.wanted).sum();
     let least = i64::try_from(total / slots.len()).unwrap();
     for slot in &slots {
-        net.edge(*slot, sink, least, -UNEVEN);
+        net.edge(*slot, sink, least, -IMBALANCE_COST);
         let more = i64::from(!total.is_multiple_of(slots.len()));
         net.edge(*slot, sink, more, 0);
-        net.edge(*slot, sink, 1000, UNEVEN);
+        net.edge(*slot, sink, 1000, IMBALANCE_COST);
     }
     let mut copies = Vec::new();
     for p in partitions {
@@ -101,8 +103,8 @@ pub(super) fn fewest(
         net.edge(source, node, i64::try_from(p.wanted).unwrap(), 0);
         for name in &units {
             let at = net.node();
-            let room = if units.len() > 1 { 1 } else { 1000 };
-            net.edge(node, at, room, 0);
+            let capacity = if units.len() > 1 { 1 } else { 1000 };
+            net.edge(node, at, capacity, 0);
             let here = brokers.iter().zip(&slots).filter(|(b, _)| unit(b) == *name);
             for (broker, slot) in here {
                 let cost = i64::from(!p.replicas.contains(&broker.id));
@@ -125,8 +127,8 @@ pub(super) fn fewest(
     Some((copied, uneven(&loads)))
 }
 
-/// The least uneven loads, and the fewest replicas copied for these, of all choices there are.
-pub(super) fn tried(
+/// Returns the minimum imbalance over all assignments, and the fewest copied replicas for it.
+pub(super) fn exhaustive_search(
     brokers: &[AssignableBroker],
     partitions: &[AssignedPartition],
 ) -> (usize, usize) {

@@ -1,4 +1,4 @@
-//! Tests of who is fed by whom, and of when a host gives up.
+//! Tests of the choice of upstream peers, and of the fallback to a direct upload.
 
 mod scripts;
 
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use sdtd_model::id::HostName;
-use sdtd_plan::packages::relay_chains::RelayChain;
+use sdtd_plan::RelayChain;
 
 use super::host_answer::{
     RelayHostAnswer, RelayPublicKey, authorized_key_line, choose_upstream_peers,
@@ -24,22 +24,22 @@ fn seconds(n: u64) -> Duration {
 }
 
 #[test]
-fn what_this_machine_alone_would_soon_have_sent_is_not_passed_on() {
-    let row = |mb, hosts: usize| RelayChain {
+fn short_upload_is_not_relayed() {
+    let chain = |mb, hosts: usize| RelayChain {
         sha256: String::new(),
         size: mb * MB,
         hosts: (1..=hosts).map(host).collect(),
     };
-    let five = [row(40, 5), row(90, 5)];
+    let five = [chain(40, 5), chain(90, 5)];
     assert!(!is_large_upload(&five, 60 * MB), "11 s");
     assert!(is_large_upload(&five, 12 * MB), "54 s");
-    assert!(is_large_upload(&[row(60, 20)], 60 * MB), "20 s");
+    assert!(is_large_upload(&[chain(60, 20)], 60 * MB), "20 s");
     assert!(is_large_upload(&five, 0), "nobody knows");
 }
 
 fn answer(n: usize) -> RelayHostAnswer {
     let mut answer = RelayHostAnswer::default();
-    let said = [
+    let lines = [
         "@fan user pi".to_owned(),
         "@fan port 22".to_owned(),
         format!("@fan address 10.0.0.{n}"),
@@ -51,7 +51,7 @@ fn answer(n: usize) -> RelayHostAnswer {
         "@fan key ssh-ed25519 \",command=".to_owned(),
         "Welcome to this host!".to_owned(),
     ];
-    for line in said {
+    for line in lines {
         assert!(!answer.read_line(&line));
     }
     assert!(answer.read_line("@fan told"));
@@ -59,7 +59,7 @@ fn answer(n: usize) -> RelayHostAnswer {
 }
 
 #[test]
-fn an_answer_holds_what_has_the_form_it_should_have() {
+fn malformed_addresses_and_host_keys_are_ignored() {
     let answer = answer(1);
     assert_eq!((answer.user.as_str(), answer.port), ("pi", Some(22)));
     assert_eq!(answer.addresses.len(), 2);
@@ -70,26 +70,26 @@ fn an_answer_holds_what_has_the_form_it_should_have() {
 }
 
 #[test]
-fn a_host_that_can_not_serve_or_take_is_passed_over() {
+fn chain_skips_hosts_that_cannot_serve_or_download() {
     let mut answers: BTreeMap<HostName, RelayHostAnswer> =
         (1..=6).map(|n| (host(n), answer(n))).collect();
     answers.get_mut(&host(2)).unwrap().serves = false;
     answers.get_mut(&host(4)).unwrap().client = false;
     answers.remove(&host(5));
-    let row = RelayChain {
+    let chain = RelayChain {
         sha256: "a".to_owned(),
         size: 100 * MB,
         hosts: (1..=6).map(host).collect(),
     };
     let pairs = [(2, 1), (3, 1), (6, 4)].map(|(child, before)| (host(child), host(before)));
     assert_eq!(
-        choose_upstream_peers(&[row], &answers),
+        choose_upstream_peers(&[chain], &answers),
         [BTreeMap::from(pairs)]
     );
 }
 
 #[test]
-fn a_key_is_let_in_from_its_children_for_one_thing() {
+fn relay_key_is_restricted_to_peer_addresses_and_one_command() {
     let child = answer(2);
     let text = authorized_key_line(
         "10.0.0.1",
@@ -138,7 +138,7 @@ fn a_key_is_let_in_from_its_children_for_one_thing() {
 }
 
 #[test]
-fn what_is_sent_to_several_at_once_counts_together() {
+fn concurrent_uploads_add_up_to_the_uplink_speed() {
     let mut uplink = UplinkSpeed::default();
     assert_eq!(uplink.bytes_per_second(), 0);
     for _ in 0..10 {
@@ -155,20 +155,25 @@ fn what_is_sent_to_several_at_once_counts_together() {
     );
 }
 
-/// When and why the second of four hosts gives up, where it is let in at a moment and then gets `rate` bytes a second, the
-/// first has all from the third second on, and this machine sends `uplink`.
-fn given_up(let_in: u64, rate: u64, uplink: u64) -> Option<(u64, PeerSwitchReason)> {
-    let mut race = RelaySpeedCheck::new(100 * MB, 4);
+/// Returns when and why the second of four hosts switches to a direct upload. That host connects at
+/// the second `connected_at`, and then receives `rate` bytes per second. The first host has the
+/// whole package after three seconds, and this machine can upload `uplink` bytes per second.
+fn simulate_switch(connected_at: u64, rate: u64, uplink: u64) -> Option<(u64, PeerSwitchReason)> {
+    let mut speed_check = RelaySpeedCheck::new(100 * MB, 4);
     for n in 0..60 {
         let now = seconds(n);
-        if n == let_in {
-            race.note_connected(&host(2), now);
+        if n == connected_at {
+            speed_check.note_connected(&host(2), now);
         }
-        race.note_arrived(&host(1), now, if n < 3 { 0 } else { 100 * MB });
+        speed_check.note_arrived(&host(1), now, if n < 3 { 0 } else { 100 * MB });
         for late in 2..=4 {
-            race.note_arrived(&host(late), now, n.saturating_sub(let_in.max(3)) * rate);
+            speed_check.note_arrived(
+                &host(late),
+                now,
+                n.saturating_sub(connected_at.max(3)) * rate,
+            );
         }
-        if let Some(why) = race.find_switch_reason(&host(2), &host(1), now, uplink) {
+        if let Some(why) = speed_check.find_switch_reason(&host(2), &host(1), now, uplink) {
             return Some((n, why));
         }
     }
@@ -176,93 +181,107 @@ fn given_up(let_in: u64, rate: u64, uplink: u64) -> Option<(u64, PeerSwitchReaso
 }
 
 #[test]
-fn a_host_gives_up_where_the_star_is_clearly_faster() {
+fn host_switches_if_a_direct_upload_is_clearly_faster() {
     // Three hosts wait: alone, this machine would send a third of its uplink to each.
-    assert_eq!(given_up(1, 4 * MB, 12 * MB), None);
+    assert_eq!(simulate_switch(1, 4 * MB, 12 * MB), None);
     assert_eq!(
-        given_up(1, 3 * MB, 12 * MB),
+        simulate_switch(1, 3 * MB, 12 * MB),
         None,
         "slower, and not clearly so"
     );
-    assert_eq!(given_up(1, MB, 12 * MB), Some((8, PeerSwitchReason::Slow)));
     assert_eq!(
-        given_up(1, 2 * MB, 0),
+        simulate_switch(1, MB, 12 * MB),
+        Some((8, PeerSwitchReason::Slow))
+    );
+    assert_eq!(
+        simulate_switch(1, 2 * MB, 0),
         None,
         "nobody knows how fast this machine is"
     );
     assert_eq!(
-        given_up(1, 18 * MB, 1000 * MB),
+        simulate_switch(1, 18 * MB, 1000 * MB),
         None,
         "it is over in a moment"
     );
 }
 
 #[test]
-fn where_nothing_comes_it_is_not_waited_for_long() {
-    assert_eq!(given_up(1, 0, 0), Some((11, PeerSwitchReason::Silent)));
-    assert_eq!(given_up(1, 0, 12 * MB), Some((8, PeerSwitchReason::Slow)));
+fn stalled_download_times_out() {
     assert_eq!(
-        given_up(99, 0, 12 * MB),
+        simulate_switch(1, 0, 0),
+        Some((11, PeerSwitchReason::Silent))
+    );
+    assert_eq!(
+        simulate_switch(1, 0, 12 * MB),
+        Some((8, PeerSwitchReason::Slow))
+    );
+    assert_eq!(
+        simulate_switch(99, 0, 12 * MB),
         Some((15, PeerSwitchReason::Silent)),
         "it is not let in"
     );
     assert_eq!(
-        given_up(12, 4 * MB, 12 * MB),
+        simulate_switch(12, 4 * MB, 12 * MB),
         None,
         "a login may take its time"
     );
 }
 
 #[test]
-fn a_host_waits_with_the_one_before_it_and_not_for_one_that_failed() {
-    let mut race = RelaySpeedCheck::new(100 * MB, 4);
-    race.note_connected(&host(2), seconds(0));
-    race.note_connected(&host(3), seconds(0));
+fn host_waits_for_a_stalled_peer_but_not_for_a_failed_peer() {
+    let mut speed_check = RelaySpeedCheck::new(100 * MB, 4);
+    speed_check.note_connected(&host(2), seconds(0));
+    speed_check.note_connected(&host(3), seconds(0));
     let mut verdicts = (None, None);
     for n in 0..30 {
-        race.note_arrived(&host(1), seconds(n), n * 3 * MB);
-        race.note_arrived(&host(2), seconds(n), 0);
-        race.note_arrived(&host(3), seconds(n), 0);
-        let mut of = |a, b| race.find_switch_reason(&host(a), &host(b), seconds(n), 100 * MB);
+        speed_check.note_arrived(&host(1), seconds(n), n * 3 * MB);
+        speed_check.note_arrived(&host(2), seconds(n), 0);
+        speed_check.note_arrived(&host(3), seconds(n), 0);
+        let mut of =
+            |a, b| speed_check.find_switch_reason(&host(a), &host(b), seconds(n), 100 * MB);
         verdicts = (of(2, 1), of(3, 2));
     }
     assert!(verdicts.0.is_some());
     assert_eq!(verdicts.1, None, "the fault is not on its link");
-    // The second is fed from elsewhere: what it has all at once is not yet held against its link.
-    race.note_arrived(&host(2), seconds(30), 50 * MB);
-    let third = |race: &mut RelaySpeedCheck, n| {
-        race.find_switch_reason(&host(3), &host(2), seconds(n), 100 * MB)
+    // Host 2 suddenly gets data by a direct upload. Host 3 has a warm-up before it is judged.
+    speed_check.note_arrived(&host(2), seconds(30), 50 * MB);
+    let third = |speed_check: &mut RelaySpeedCheck, n| {
+        speed_check.find_switch_reason(&host(3), &host(2), seconds(n), 100 * MB)
     };
-    assert_eq!(third(&mut race, 30), None);
-    assert_eq!(third(&mut race, 34), None);
-    assert_eq!(third(&mut race, 35), Some(PeerSwitchReason::Slow));
-    race.exclude_host(&host(2));
-    assert_eq!(third(&mut race, 30), Some(PeerSwitchReason::Silent));
+    assert_eq!(third(&mut speed_check, 30), None);
+    assert_eq!(third(&mut speed_check, 34), None);
+    assert_eq!(third(&mut speed_check, 35), Some(PeerSwitchReason::Slow));
+    speed_check.exclude_host(&host(2));
+    assert_eq!(third(&mut speed_check, 30), Some(PeerSwitchReason::Silent));
 }
 
 #[test]
-fn who_gets_it_as_fast_as_the_one_before_does_not_give_up() {
-    let mut race = RelaySpeedCheck::new(100 * MB, 2);
-    race.note_connected(&host(2), seconds(0));
+fn host_that_keeps_up_with_its_peer_does_not_switch() {
+    let mut speed_check = RelaySpeedCheck::new(100 * MB, 2);
+    speed_check.note_connected(&host(2), seconds(0));
     for n in 0..12 {
-        race.note_arrived(&host(1), seconds(n), n * 10 * MB);
-        race.note_arrived(&host(2), seconds(n), n.saturating_sub(1) * 10 * MB);
-        // By itself this machine would send more than twice as much: it is not known what the link takes.
-        let verdict = race.find_switch_reason(&host(2), &host(1), seconds(n), 50 * MB);
+        speed_check.note_arrived(&host(1), seconds(n), n * 10 * MB);
+        speed_check.note_arrived(&host(2), seconds(n), n.saturating_sub(1) * 10 * MB);
+        // A direct upload would be over twice as fast, but the link to the peer isn't the limit.
+        let verdict = speed_check.find_switch_reason(&host(2), &host(1), seconds(n), 50 * MB);
         assert_eq!(verdict, None, "after {n} s");
     }
 }
 
 #[test]
-fn where_many_gave_up_all_do() {
-    let mut race = RelaySpeedCheck::new(100 * MB, 8);
-    race.note_arrived(&host(2), seconds(0), 0);
-    let verdict =
-        |race: &mut RelaySpeedCheck| race.find_switch_reason(&host(2), &host(1), seconds(1), 0);
-    (0..2).for_each(|_| race.note_switch());
-    assert_eq!(verdict(&mut race), None);
-    race.note_switch();
-    assert_eq!(verdict(&mut race), Some(PeerSwitchReason::TooManySwitches));
-    race.note_arrived(&host(2), seconds(1), 100 * MB);
-    assert_eq!(verdict(&mut race), None, "it has all of it");
+fn too_many_switches_end_the_whole_chain() {
+    let mut speed_check = RelaySpeedCheck::new(100 * MB, 8);
+    speed_check.note_arrived(&host(2), seconds(0), 0);
+    let verdict = |speed_check: &mut RelaySpeedCheck| {
+        speed_check.find_switch_reason(&host(2), &host(1), seconds(1), 0)
+    };
+    (0..2).for_each(|_| speed_check.note_switch());
+    assert_eq!(verdict(&mut speed_check), None);
+    speed_check.note_switch();
+    assert_eq!(
+        verdict(&mut speed_check),
+        Some(PeerSwitchReason::TooManySwitches)
+    );
+    speed_check.note_arrived(&host(2), seconds(1), 100 * MB);
+    assert_eq!(verdict(&mut speed_check), None, "it has all of it");
 }

@@ -1,5 +1,5 @@
-//! What `hold.sh`, `pull.sh` and `serve.sh` do on hosts, in each shell that a host may have. Real servers of SSH are in
-//! `tests/hosts/package_relay.rs` and in the lab (`tests/lab/package_relay.rs`).
+//! Tests of `hold.sh`, `pull.sh` and `serve.sh`, in each shell that a host may have. Tests with
+//! real SSH servers are in `tests/hosts/package_relay.rs` and `tests/lab/package_relay.rs`.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -13,15 +13,15 @@ use crate::exec::relay::host_answer::{RelayHostAnswer, RelayPublicKey, authorize
 const KEYS: &str = "ssh-rsa AAAA me\nssh-rsa BBBB me";
 const RUN_FOLDER: &str = "/run/sdtd-fan-out";
 
-/// Writes the script that holds a host's access, for a host that is the test's folder.
+/// Returns `hold.sh` with its variables, with the test's directory as the host.
 fn hold_script(test: &ShellTest) -> String {
     let at = test.folder().display();
     let variables = format!(
         "state='{at}/state/c' incoming='{at}/in' cluster=c run=r1 lasts=600 sums='aa bb'\n"
     );
-    let keys_file = format!("keys_file() {{ echo '{at}/authorized_keys'; }}\n");
+    let stub = format!("find_authorized_keys() {{ echo '{at}/authorized_keys'; }}\n");
     let hold = include_str!("../hold.sh").replace(RUN_FOLDER, &test.path_text("run"));
-    [&variables, sdtd_host::PEER_KEYS, &keys_file, &hold].concat()
+    [&variables, sdtd_host::PEER_KEYS, &stub, &hold].concat()
 }
 
 /// Prepares a host that has the first bytes of one package.
@@ -30,7 +30,7 @@ fn prepare_host(test: &ShellTest) {
     test.write("in/aa.part", "part");
 }
 
-/// Nothing of the run is left on the host.
+/// Asserts that the run has left nothing on the host.
 fn assert_is_clean(test: &ShellTest, case: &str) {
     assert_eq!(test.read("authorized_keys"), KEYS, "{case}");
     assert!(!test.path("state/c/fan-out").exists(), "{case}");
@@ -40,7 +40,7 @@ fn assert_is_clean(test: &ShellTest, case: &str) {
     assert_eq!(test.read("in/aa.part"), "part", "{case}");
 }
 
-/// Reads the lines of a script up to one of them.
+/// Reads a script's output lines, up to and including `last`.
 fn read_until(stdout: &mut BufReader<ChildStdout>, last: &str) -> Vec<String> {
     let lines = stdout.lines().map(Result::unwrap);
     let mut seen = Vec::new();
@@ -58,7 +58,7 @@ const INSTRUCTIONS: &str =
     "key line 1\nkey line 2\nline restrict ssh-ed25519 K sdtd-fan-out c r1\ngo\n";
 
 #[test]
-fn a_host_lets_others_in_until_the_run_ends_however_it_ends() {
+fn peer_access_is_revoked_however_the_run_ends() {
     for test in ShellTest::in_each_shell() {
         for end in ["end of input", "TERM", "HUP"] {
             let case = format!("{}: {end}", test.shell_name());
@@ -84,7 +84,7 @@ fn a_host_lets_others_in_until_the_run_ends_however_it_ends() {
             assert!(line.starts_with("expiry-time=\"2"), "{case}: {line}");
             assert!(line.ends_with(",restrict ssh-ed25519 K sdtd-fan-out c r1"));
             assert_eq!(others, KEYS, "{case}");
-            // What is passed on is what arrives.
+            // The file that peers download is a hard link to the incoming file.
             let number = |name: &str| fs::metadata(test.path(name)).unwrap().ino();
             assert_eq!(number("in/aa.fan-r1"), number("in/aa.part"), "{case}");
 
@@ -102,14 +102,14 @@ fn a_host_lets_others_in_until_the_run_ends_however_it_ends() {
 }
 
 #[test]
-fn a_host_that_is_not_told_all_or_has_no_room_gives_no_access() {
+fn incomplete_instructions_or_failed_setup_grant_no_access() {
     let cases = [
         ("", "", "@fan told"),
         ("", "key line 1\nline restrict K\n", "@fan told"),
         ("ln() { return 1; }", INSTRUCTIONS, "@fan told"),
         ("date() { return 1; }", INSTRUCTIONS, "@fan told"),
-        // It can still take packages itself.
-        ("with_line() { return 1; }", INSTRUCTIONS, "@fan ready"),
+        // A host that can't serve peers can still download packages itself.
+        ("add_key_line() { return 1; }", INSTRUCTIONS, "@fan ready"),
     ];
     for test in ShellTest::in_each_shell() {
         for (fault, input, last) in cases {
@@ -133,17 +133,17 @@ fn a_damaged_part_is_removed_before_it_is_passed_on() {
     }
 }
 
-/// Bytes that show where each of them belongs.
+/// Returns a package of numbered lines, so that a wrong offset is detected.
 fn package() -> String {
     (0..20_000).map(|n| format!("{n:05}\n")).collect()
 }
 
-/// Has a host take a package from one before it, which answers by the script `peer`.
+/// Runs `pull.sh` with a fake `ssh`, in which the script `peer` plays the upstream peer.
 fn pull(test: &ShellTest, peer: &str) -> ScriptOutput {
     let size = package().len();
     test.write("package", &package());
     fs::create_dir_all(test.path("run.c/r1")).unwrap();
-    // The last argument is what it asks for: which package, from which byte on, how many.
+    // The last argument of ssh is the request: the package's SHA-256, the offset and the size.
     let ssh = "cd \"${0%/*}\" || exit\nfor asked; do :; done\necho \"$asked\" >asked\n\
                from=${asked#* }; from=${from% *}";
     test.write_program("ssh", &format!("{ssh}\n{peer}"));
@@ -155,10 +155,10 @@ fn pull(test: &ShellTest, peer: &str) -> ScriptOutput {
 }
 
 #[test]
-fn a_host_takes_what_it_lacks_and_tells_how_far_it_came() {
+fn pull_resumes_and_reports_progress() {
     const SEND: &str = "echo welcome; echo @sdtd; tail -c +$((from + 1)) package";
     let whole = package().len();
-    // What the other host does, the bytes that are here before, and after; the exit code and the last line.
+    // The peer's script, the partial file's size before and after, the exit code and the last line.
     let cases = [
         (SEND, 0, whole, 0, "@at 120000"),
         (SEND, 70_001, whole, 0, "@at 120000"),
@@ -207,7 +207,7 @@ fn a_host_takes_what_it_lacks_and_tells_how_far_it_came() {
 
 const SUM: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
-/// Writes the script that asks a host for a package as `sshd` does, by the command in the user's file.
+/// Returns a script that runs the forced command of `authorized_keys` as `sshd` would.
 fn serve_script(test: &ShellTest, asked: &str) -> String {
     let mut child = RelayHostAnswer::default();
     child.addresses.insert("10.0.0.2".to_owned());
@@ -233,7 +233,7 @@ fn serve_script(test: &ShellTest, asked: &str) -> String {
 }
 
 #[test]
-fn a_host_sends_the_bytes_that_it_is_asked_for_and_nothing_else() {
+fn serve_sends_the_requested_range_and_rejects_invalid_requests() {
     let stars = "*".repeat(64);
     let path = format!("../{}", &SUM[3..]);
     let cases = [
@@ -261,9 +261,9 @@ fn a_host_sends_the_bytes_that_it_is_asked_for_and_nothing_else() {
 }
 
 #[test]
-fn a_host_passes_on_what_it_still_receives() {
+fn serve_streams_a_file_that_is_still_growing() {
     for test in ShellTest::in_each_shell() {
-        // It comes late, and in pieces.
+        // The package arrives late, and in pieces.
         let name = format!("in/{SUM}.fan-r1");
         fs::create_dir_all(test.path("in")).unwrap();
         let receive = format!(
@@ -278,7 +278,7 @@ fn a_host_passes_on_what_it_still_receives() {
 }
 
 #[test]
-fn a_host_does_not_wait_forever_for_a_package_that_never_comes() {
+fn serve_times_out_if_the_package_never_arrives() {
     for test in ShellTest::in_each_shell() {
         test.write_program("sleep", "exit 0");
         let out = test.run(&serve_script(&test, &format!("{SUM} 0 10")));
