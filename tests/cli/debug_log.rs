@@ -150,7 +150,7 @@ fn sdtd_log_filters_the_output_and_an_invalid_filter_is_reported() {
     let cluster = FailingCluster::new();
 
     let output = cluster.run("sdtd_host=debug", "plan").assert_success();
-    assert_has_entry(&output.stderr, &["DEBUG sdtd_host", "collect facts"]);
+    assert_has_entry(&output.stderr, &["DEBUG", "sdtd_host::", "collect facts"]);
     assert!(!output.stderr.contains("sdtd::event"), "{output}");
     assert!(!output.stdout.contains("DEBUG"), "{output}");
 
