@@ -16,30 +16,30 @@ use sdtd_run::RunError;
 /// The kinds of failure that a caller may want to tell apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
-    /// Something failed.
+    /// A general failure that fits no other kind.
     Failed,
     /// Wrong use, or a wrong inventory.
     Usage,
     /// A host could not be reached, or refused the login or sudo.
     Unreachable,
-    /// What was built does not do what it should.
+    /// The cluster does not work as it should, for example after a deploy or a restore.
     Unverified,
     /// Another run holds the cluster's lock.
     Locked,
-    /// It would not be safe.
+    /// The command was refused because it would not be safe.
     Refused,
     /// Changes are pending (`plan --check`).
     Pending,
-    /// It was interrupted.
+    /// The command was interrupted.
     Interrupted,
 }
 
 /// A failed command, with everything that the user should know about it.
 #[derive(Debug, Clone)]
 pub struct CommandFailure {
-    /// What kind of failure.
+    /// The category of the command's failure.
     pub kind: FailureKind,
-    /// All problems.
+    /// All problems that made the command fail.
     pub problems: Vec<Problem>,
     source: Option<Arc<dyn Error + Send + Sync>>,
 }

@@ -1,7 +1,8 @@
 //! The text of `--help`: commands in groups, and examples below each command.
 //!
-//! A command's summary is the first paragraph of its doc comment. Its group is in [`GROUPS`], and
-//! its examples are in `docs/include/command-examples.txt`. Tests fail if one of them is missing.
+//! A command's summary is the first paragraph of its doc comment. Its group is in
+//! [`COMMAND_GROUPS`], and its examples are in `docs/include/command-examples.txt`. Tests fail if
+//! one of them is missing.
 
 use std::fmt::Write as _;
 
@@ -11,7 +12,7 @@ use clap::{Arg, Command};
 use crate::exit_code::{EXIT_CODES, FAILURE_KINDS, exit_code, meaning};
 
 /// The headings of `sdtd --help` with their commands, in the order in which a new user needs them.
-const GROUPS: [(&str, &[&str]); 8] = [
+const COMMAND_GROUPS: [(&str, &[&str]); 8] = [
     (
         "Set up a cluster",
         &["init", "check", "plan", "deploy", "destroy"],
@@ -114,11 +115,11 @@ fn format_groups(root: &Command) -> String {
     let styles = Styles::default();
     let header = styles.get_header();
     let literal = styles.get_literal();
-    let names = GROUPS.iter().flat_map(|(_, names)| *names);
+    let names = COMMAND_GROUPS.iter().flat_map(|(_, names)| *names);
     let width = names.map(|name| name.len()).max().unwrap_or_default();
 
     let mut text = String::new();
-    for (heading, names) in GROUPS {
+    for (heading, names) in COMMAND_GROUPS {
         let _ = writeln!(text, "{header}{heading}:{header:#}");
         for name in names {
             let summary = summary_of(root, name);
@@ -204,7 +205,7 @@ Scripts can rely on the [exit codes](exit-codes.md).
 /// Returns the reference of all commands as Markdown: their groups, summaries and examples.
 pub(crate) fn command_reference(root: &Command) -> String {
     let mut text = REFERENCE_HEAD.to_owned();
-    for (heading, names) in GROUPS {
+    for (heading, names) in COMMAND_GROUPS {
         let _ = writeln!(
             text,
             "\n## {heading}\n\n| command | what it does |\n|---|---|"
@@ -216,7 +217,7 @@ pub(crate) fn command_reference(root: &Command) -> String {
     }
 
     text.push_str("\n## Subcommands and examples\n");
-    for name in GROUPS.iter().flat_map(|(_, names)| *names) {
+    for name in COMMAND_GROUPS.iter().flat_map(|(_, names)| *names) {
         let _ = writeln!(text, "\n### `sdtd {name}`\n");
         if let Some(command) = root.find_subcommand(name).filter(|c| c.has_subcommands()) {
             for inner in command.get_subcommands().map(Command::get_name) {
@@ -294,7 +295,11 @@ mod tests {
 
     #[test]
     fn every_command_is_in_exactly_one_group() {
-        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|group| group.1).copied().collect();
+        let mut grouped: Vec<&str> = COMMAND_GROUPS
+            .iter()
+            .flat_map(|group| group.1)
+            .copied()
+            .collect();
         let mut commands = visible_commands();
         grouped.sort_unstable();
         commands.sort_unstable();

@@ -56,16 +56,16 @@ pub struct AccessOptions {
 pub(super) enum Permission {
     /// No cluster data: only scripts, styles, and the login.
     Anonymous,
-    /// The state of the cluster.
+    /// The route reads the state of the cluster.
     Read,
     /// The logs of instances and of runs, which only the operator's machine can read.
     Logs,
     /// The report for the dashboards on other hosts. It requires the peer token, which grants no
     /// other permission.
     Peer,
-    /// The contents of messages.
+    /// The route reads the contents of messages.
     Messages,
-    /// Changes of the cluster.
+    /// The route runs actions that change the cluster.
     Actions,
 }
 

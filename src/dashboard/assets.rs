@@ -13,7 +13,7 @@ pub(super) const SCRIPTS: &[&str] = &[
 /// The files that make up the page's one style sheet, in order.
 pub(super) const STYLES: &[&str] = &["vendor/uplot-1.6.32.min.css", "dashboard.css"];
 
-/// The folder `web/`.
+/// The dashboard's files from `web/`, embedded in the binary.
 pub(super) static WEB_FILES: Dir = include_dir!("$CARGO_MANIFEST_DIR/src/dashboard/web");
 
 /// Returns the text of a file of `web/` that is embedded in the binary; `None` if there is none.

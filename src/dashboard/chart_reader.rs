@@ -27,7 +27,7 @@ use super::shared_state::Dashboard;
 /// The maximum number of open charts; each buffers one fetch response per broker.
 const MAX_FEEDS: usize = 16;
 /// How long a chart is kept without a page, so that a reload finds it.
-const LINGER: Duration = Duration::from_secs(10);
+const IDLE_CHART_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of stored messages that a new consumer reads to backfill its chart.
 const MAX_BACKFILL_MESSAGES: i64 = 100_000;
 /// The lag in messages above which a consumer that is not catching up seeks to the end.
@@ -82,7 +82,7 @@ impl FeedReader {
             let mut feeds = self.dashboard.chart_feeds.lock();
             let mut state = self.feed.lock();
             state.chart.forget_old_points(now_ms());
-            if state.viewed_at.elapsed() > LINGER {
+            if state.viewed_at.elapsed() > IDLE_CHART_TIMEOUT {
                 feeds.remove(&self.spec);
                 return;
             }

@@ -46,7 +46,7 @@ pub struct ClusterConnection {
     /// The memory that was planned for the instances of each host that the collector samples, in
     /// MiB.
     pub planned_memory_mb: BTreeMap<HostName, u64>,
-    /// The services, hosts and connections.
+    /// The diagram of the cluster's services, hosts and connections.
     pub diagram: Diagram,
     /// The access that is possible without authentication.
     pub exposures: Vec<Exposure>,

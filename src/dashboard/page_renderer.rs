@@ -14,7 +14,7 @@ use crate::report::{format_bytes, format_duration};
 use super::assets::{compute_assets_version, read_web_file};
 use super::translation::PageLanguage;
 
-/// The template engine.
+/// The template engine that renders the dashboard's pages.
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(create_environment);
 
 /// Renders a template in a language. If that fails, which is a defect of sdtd, the result is the

@@ -33,7 +33,7 @@ pub struct OperatorFiles {
 
 /// The state that all requests to a dashboard share.
 pub struct Dashboard {
-    /// Checks requests.
+    /// Applies the dashboard's access rules to each request.
     pub guard: AccessGuard,
     pub(super) cluster: String,
     pub(super) actions: ActionRunner,

@@ -14,14 +14,14 @@ use sdtd_plan::{Diagram, DiagramHost, DiagramInstance, DiagramService};
 
 /// The space around the picture in pixels, the unit of all sizes here.
 const MARGIN: usize = 16;
-/// The space between boxes.
-const GAP: usize = 8;
+/// The space between the diagram's boxes, in pixels.
+const BOX_GAP: usize = 8;
 /// The height of a line of small text.
-const LINE: usize = 15;
+const LINE_HEIGHT: usize = 15;
 /// The height of a host's name with its address, and the minimum height of a service.
-const HEADING: usize = 46;
+const HEADING_HEIGHT: usize = 46;
 /// The distance between two lanes.
-const LANE: usize = 14;
+const LANE_WIDTH: usize = 14;
 /// The ports in one line of an instance.
 const PORTS_PER_LINE: usize = 3;
 /// The number of hosts above which those with the same instances share a column.
@@ -33,9 +33,9 @@ const COLORS: [&str; 6] = [
 ];
 
 /// The SVG text attributes of a name.
-const STRONG: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weight="600""##;
+const STRONG_STYLE: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weight="600""##;
 /// The attributes of ports, addresses and versions.
-const FAINT: &str = r##"class="faint" fill="#556070" font-size="11""##;
+const FAINT_STYLE: &str = r##"class="faint" fill="#556070" font-size="11""##;
 
 /// The live states that the dashboard adds to a diagram: a badge for each instance, and a rate for
 /// each service.
@@ -98,8 +98,20 @@ pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
     for (hosts, column) in &layout.columns {
         let (name, address) = column_heading(hosts);
         write_box(&mut svg, *column, r##"class="host" fill="#f1f3f7""##);
-        write_text(&mut svg, column.x + 2 * GAP, column.y + 21, STRONG, &name);
-        write_text(&mut svg, column.x + 2 * GAP, column.y + 36, FAINT, &address);
+        write_text(
+            &mut svg,
+            column.x + 2 * BOX_GAP,
+            column.y + 21,
+            STRONG_STYLE,
+            &name,
+        );
+        write_text(
+            &mut svg,
+            column.x + 2 * BOX_GAP,
+            column.y + 36,
+            FAINT_STYLE,
+            &address,
+        );
     }
 
     let no_overlay = DiagramOverlay::default();
@@ -127,12 +139,12 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
     };
     let mut lanes: BTreeMap<usize, usize> = all_links().map(|link| (link.to, 0)).collect();
     for (number, x) in lanes.values_mut().enumerate() {
-        *x = MARGIN + number * LANE;
+        *x = MARGIN + number * LANE_WIDTH;
     }
-    let label_x = MARGIN + lanes.len() * LANE;
+    let label_x = MARGIN + lanes.len() * LANE_WIDTH;
     let labels = all_links()
         .flat_map(|link| &link.ports)
-        .map(|port| text_width(port) + 2 * GAP);
+        .map(|port| text_width(port) + 2 * BOX_GAP);
     let x = label_x + labels.fold(if is_live { 130 } else { 0 }, usize::max);
     let names = diagram.services.iter().flat_map(|service| {
         [&service.name, &service.version]
@@ -140,16 +152,16 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
             .chain(&service.topics)
     });
     let width = names
-        .map(|name| text_width(name) + 4 * GAP)
+        .map(|name| text_width(name) + 4 * BOX_GAP)
         .fold(100, usize::max);
 
     // A row is as high as its highest stack of instances, as its arrows, or as its topics.
     let mut rows = Vec::new();
-    let mut y = MARGIN + HEADING;
+    let mut y = MARGIN + HEADING_HEIGHT;
     for service in &diagram.services {
         let stacks = diagram.hosts.iter().map(|host| {
             instances_of(host, service)
-                .map(|instance| instance_height(instance) + GAP / 2)
+                .map(|instance| instance_height(instance) + BOX_GAP / 2)
                 .sum::<usize>()
         });
         let arrows: usize = service
@@ -157,18 +169,18 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
             .iter()
             .map(|link| arrow_height(&link.ports))
             .sum();
-        let own_height = HEADING + LINE * service.topics.len();
+        let own_height = HEADING_HEIGHT + LINE_HEIGHT * service.topics.len();
         let height = stacks.fold(
-            own_height.max(arrows + HEADING / 2 + 12) + GAP / 2,
+            own_height.max(arrows + HEADING_HEIGHT / 2 + 12) + BOX_GAP / 2,
             usize::max,
-        ) - GAP / 2;
+        ) - BOX_GAP / 2;
         rows.push(Rectangle {
             x,
             y,
             width,
             height,
         });
-        y += height + 2 * GAP;
+        y += height + 2 * BOX_GAP;
     }
 
     // All columns are as wide as the longest text in any of them.
@@ -186,9 +198,9 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
     let column_width = texts
         .chain(headings.map(|text| text_width(&text)))
         .fold(80, usize::max)
-        + 4 * GAP;
+        + 4 * BOX_GAP;
     let mut columns = Vec::new();
-    let mut x = x + width + 2 * GAP;
+    let mut x = x + width + 2 * BOX_GAP;
     for hosts in groups {
         columns.push((
             hosts,
@@ -196,10 +208,10 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
                 x,
                 y: MARGIN,
                 width: column_width,
-                height: y - GAP - MARGIN,
+                height: y - BOX_GAP - MARGIN,
             },
         ));
-        x += column_width + GAP;
+        x += column_width + BOX_GAP;
     }
 
     GridLayout {
@@ -207,8 +219,8 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
         columns,
         lanes,
         label_x,
-        width: x - GAP + MARGIN,
-        height: y - GAP + MARGIN,
+        width: x - BOX_GAP + MARGIN,
+        height: y - BOX_GAP + MARGIN,
     }
 }
 
@@ -272,12 +284,12 @@ fn text_width(text: &str) -> usize {
 }
 
 fn instance_height(instance: &DiagramInstance) -> usize {
-    28 + LINE * port_lines(instance).count()
+    28 + LINE_HEIGHT * port_lines(instance).count()
 }
 
 /// Returns the height of an arrow with its label.
 fn arrow_height(ports: &[String]) -> usize {
-    ports.len().max(1) * LINE + GAP
+    ports.len().max(1) * LINE_HEIGHT + BOX_GAP
 }
 
 fn service_color(index: usize) -> &'static str {
@@ -298,26 +310,26 @@ fn write_service(
         row,
         &format!(r#"fill="{color}" fill-opacity="0.14" stroke="{color}""#),
     );
-    write_text(svg, row.x + 12, row.y + 20, STRONG, &service.name);
-    write_text(svg, row.x + 12, row.y + 35, FAINT, &service.version);
+    write_text(svg, row.x + 12, row.y + 20, STRONG_STYLE, &service.name);
+    write_text(svg, row.x + 12, row.y + 35, FAINT_STYLE, &service.version);
     for (line, topic) in service.topics.iter().enumerate() {
         write_text(
             svg,
             row.x + 12,
-            row.y + 35 + (line + 1) * LINE,
-            FAINT,
+            row.y + 35 + (line + 1) * LINE_HEIGHT,
+            FAINT_STYLE,
             topic,
         );
     }
 
-    let mut y = row.y + HEADING / 2;
+    let mut y = row.y + HEADING_HEIGHT / 2;
     for link in &service.talks_to {
         for (line, port) in link.ports.iter().enumerate() {
             write_text(
                 svg,
-                row.x - GAP,
-                y + (line + 1) * LINE + 3,
-                &format!(r#"{FAINT} text-anchor="end""#),
+                row.x - BOX_GAP,
+                y + (line + 1) * LINE_HEIGHT + 3,
+                &format!(r#"{FAINT_STYLE} text-anchor="end""#),
                 port,
             );
         }
@@ -325,12 +337,12 @@ fn write_service(
 
         // The arrow runs left to the target's lane, and up or down in it, with round corners.
         let lane = layout.lanes[&link.to];
-        let end = layout.rows[link.to].y + HEADING / 2;
-        let bend = lane + GAP;
+        let end = layout.rows[link.to].y + HEADING_HEIGHT / 2;
+        let bend = lane + BOX_GAP;
         let (turn, straighten) = if end < y {
-            (y - GAP, end + GAP)
+            (y - BOX_GAP, end + BOX_GAP)
         } else {
-            (y + GAP, end - GAP)
+            (y + BOX_GAP, end - BOX_GAP)
         };
         let path = format!(
             "M{},{y} H{bend} Q{lane},{y} {lane},{turn} V{straighten} Q{lane},{end} {bend},{end}",
@@ -344,7 +356,7 @@ fn write_service(
 /// there is none.
 fn write_rate(svg: &mut String, layout: &GridLayout<'_>, index: usize, rate: &str) {
     let x = layout.rows[index].x;
-    let y = layout.rows[index].y + HEADING / 2;
+    let y = layout.rows[index].y + HEADING_HEIGHT / 2;
     if !layout.lanes.contains_key(&index) {
         write_arrow(svg, layout, index, &format!("M{},{y}", layout.label_x));
     }
@@ -362,8 +374,8 @@ fn write_rate(svg: &mut String, layout: &GridLayout<'_>, index: usize, rate: &st
 fn write_arrow(svg: &mut String, layout: &GridLayout<'_>, target: usize, path: &str) {
     let row = layout.rows[target];
     let color = service_color(target);
-    let x = row.x - GAP;
-    let y = row.y + HEADING / 2;
+    let x = row.x - BOX_GAP;
+    let y = row.y + HEADING_HEIGHT / 2;
 
     let _ = writeln!(
         svg,
@@ -385,8 +397,8 @@ fn write_instances(
     overlay: &DiagramOverlay,
 ) {
     for (hosts, column) in &layout.columns {
-        let x = column.x + GAP;
-        let width = column.width - 2 * GAP;
+        let x = column.x + BOX_GAP;
+        let width = column.width - 2 * BOX_GAP;
         let mut y = layout.rows[index].y;
         for (number, instance) in instances_of(hosts[0], service).enumerate() {
             let alike = hosts
@@ -413,23 +425,35 @@ fn write_instances(
                 },
                 &attributes,
             );
-            write_text(svg, x + GAP, y + 18, STRONG, &instance.role_label());
+            write_text(
+                svg,
+                x + BOX_GAP,
+                y + 18,
+                STRONG_STYLE,
+                &instance.role_label(),
+            );
             for (line, ports) in port_lines(instance).enumerate() {
-                write_text(svg, x + GAP, y + 19 + (line + 1) * LINE, FAINT, &ports);
+                write_text(
+                    svg,
+                    x + BOX_GAP,
+                    y + 19 + (line + 1) * LINE_HEIGHT,
+                    FAINT_STYLE,
+                    &ports,
+                );
             }
             if let Some(badge) = badge {
                 // Beside the role there is room for one fact, such as `controller`.
                 let fact = badge.text.split(", ").next().unwrap_or_default();
                 write_text(
                     svg,
-                    x + width - GAP,
+                    x + width - BOX_GAP,
                     y + 18,
-                    &format!(r#"{FAINT} text-anchor="end""#),
+                    &format!(r#"{FAINT_STYLE} text-anchor="end""#),
                     fact,
                 );
             }
             svg.push_str("</g>\n");
-            y += height + GAP / 2;
+            y += height + BOX_GAP / 2;
         }
     }
 }

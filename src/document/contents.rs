@@ -19,7 +19,7 @@ const MAX_CHART_POINTS: usize = 120;
 
 /// All that a report is made from.
 pub struct ReportSources<'a> {
-    /// The hosts and instances.
+    /// The diagram of the cluster's hosts and instances.
     pub diagram: Diagram,
     /// The facts of the hosts that responded.
     pub facts: &'a Facts,

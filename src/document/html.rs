@@ -9,10 +9,10 @@ use crate::diagram::to_svg;
 use super::{Block, Chart, Document, Language};
 
 /// The edges of a chart's plot, in a picture of 420 by 190 pixels. Two fit side by side.
-const LEFT: f64 = 48.0;
-const RIGHT: f64 = 396.0;
-const TOP: f64 = 30.0;
-const BOTTOM: f64 = 162.0;
+const PLOT_LEFT: f64 = 48.0;
+const PLOT_RIGHT: f64 = 396.0;
+const PLOT_TOP: f64 = 30.0;
+const PLOT_BOTTOM: f64 = 162.0;
 
 /// The width of a timeline's labels, and the length of its longest bar.
 const LABELS_WIDTH: f64 = 150.0;
@@ -64,8 +64,8 @@ fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
 fn draw_chart(chart: &Chart, language: Language) -> String {
     let mut svg = format!(
         r#"<svg class="figure" width="420" height="190" viewBox="0 0 420 190">
-<text class="title" x="{LEFT}" y="16">{}</text>
-<text x="{LEFT}" y="180">0 s</text><text x="{RIGHT}" y="180" text-anchor="end">{} s</text>
+<text class="title" x="{PLOT_LEFT}" y="16">{}</text>
+<text x="{PLOT_LEFT}" y="180">0 s</text><text x="{PLOT_RIGHT}" y="180" text-anchor="end">{} s</text>
 "#,
         HtmlEscape(chart.title),
         chart.seconds
@@ -74,22 +74,22 @@ fn draw_chart(chart: &Chart, language: Language) -> String {
     let top = chart.axis_top();
     let decimals = (-(top / 2.0).log10().floor()).max(0.0) as usize;
     for fraction in [0.0, 0.5, 1.0] {
-        let y = BOTTOM - fraction * (BOTTOM - TOP);
+        let y = PLOT_BOTTOM - fraction * (PLOT_BOTTOM - PLOT_TOP);
         let _ = writeln!(
             svg,
-            r#"<path class="grid" d="M{LEFT} {y}H{RIGHT}"/><text x="{}" y="{}" text-anchor="end">{}</text>"#,
-            LEFT - 6.0,
+            r#"<path class="grid" d="M{PLOT_LEFT} {y}H{PLOT_RIGHT}"/><text x="{}" y="{}" text-anchor="end">{}</text>"#,
+            PLOT_LEFT - 6.0,
             y + 4.0,
             language.decimal(top * fraction, decimals)
         );
     }
 
     // Each value stands in the middle of the time that it covers.
-    let step = (RIGHT - LEFT) / chart.values.len() as f64;
+    let step = (PLOT_RIGHT - PLOT_LEFT) / chart.values.len() as f64;
     let mut points = String::new();
     for (index, value) in chart.values.iter().enumerate() {
-        let x = LEFT + (index as f64 + 0.5) * step;
-        let y = BOTTOM - value / top * (BOTTOM - TOP);
+        let x = PLOT_LEFT + (index as f64 + 0.5) * step;
+        let y = PLOT_BOTTOM - value / top * (PLOT_BOTTOM - PLOT_TOP);
         let _ = write!(points, "{x:.1},{y:.1} ");
     }
     svg + &format!(r#"<polyline class="line" points="{points}"/></svg>"#)

@@ -63,7 +63,7 @@ enum Block {
     Timeline(Vec<(f64, &'static str)>),
 }
 
-/// One value over time.
+/// A chart of one value over time.
 #[derive(Debug)]
 struct Chart {
     /// What the values are, with their unit.

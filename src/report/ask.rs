@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::failure::CommandFailure;
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 
 use crate::exit_code::exit_code;
 
@@ -23,7 +23,7 @@ const RECORD_SEPARATOR: char = '\x1e';
 /// A question that waits for a line of input.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
-    /// The question in words.
+    /// The text of the question that the user is asked.
     pub text: String,
     /// Whether this is a yes/no question rather than a free-text prompt.
     pub is_yes_no: bool,
@@ -176,7 +176,7 @@ pub fn print_failure(failure: &CommandFailure, as_json: bool) {
     // If this can't be written, there is nowhere to report that.
     let _ = if as_json {
         let mut document = json!({
-            "v": SCHEMA, "event": "failed", "exit": exit_code(failure.kind), "problems": failure.problems,
+            "v": SCHEMA_VERSION, "event": "failed", "exit": exit_code(failure.kind), "problems": failure.problems,
         });
         SecretMask::default().mask_value(&mut document);
         writeln!(io::stdout().lock(), "{document}")

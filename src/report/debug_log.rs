@@ -23,7 +23,7 @@ use tracing_subscriber::prelude::*;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Event, EventKind, Problem};
-use sdtd_model::secret::DOTS;
+use sdtd_model::secret::SECRET_MASK;
 
 use super::Reporter;
 use super::debug_log_file::{DebugLogFile, debug_log_path, remove_old_debug_logs};
@@ -124,8 +124,12 @@ fn mask_urls(text: &str) -> String {
         Regex::new(r#"(https?://)([^\s/@]+@)?([^\s?"]*)(\?[^\s"]*)?"#).expect("a valid pattern")
     });
     let masked = URL.replace_all(text, |url: &Captures<'_>| {
-        let login = url.get(2).map_or(String::new(), |_| format!("{DOTS}@"));
-        let query = url.get(4).map_or(String::new(), |_| format!("?{DOTS}"));
+        let login = url
+            .get(2)
+            .map_or(String::new(), |_| format!("{SECRET_MASK}@"));
+        let query = url
+            .get(4)
+            .map_or(String::new(), |_| format!("?{SECRET_MASK}"));
         format!("{}{login}{}{query}", &url[1], &url[3])
     });
     masked.into_owned()

@@ -14,14 +14,14 @@ use tempfile::NamedTempFile;
 const MAX_FILE_BYTES: u64 = 2 << 20;
 /// How many debug logs of a cluster are kept.
 const MAX_KEPT_FILES: usize = 20;
-const EXTENSION: &str = "debug.log";
+const FILE_EXTENSION: &str = "debug.log";
 /// The first line of a file that has lost its beginning.
 const CUT_NOTE: &str = "(earlier entries were dropped to limit the size of this file)";
 
 /// Returns the path of the debug log that belongs to a run's log. It may not exist.
 #[must_use]
 pub fn debug_log_path(run_log: &Path) -> PathBuf {
-    run_log.with_extension(EXTENSION)
+    run_log.with_extension(FILE_EXTENSION)
 }
 
 /// An open debug log, which only its owner can read.
@@ -81,7 +81,7 @@ pub(super) fn remove_old_debug_logs(newest: &Path) -> io::Result<()> {
     let mut others = Vec::new();
     for entry in fs::read_dir(folder_of(newest))? {
         let path = entry?.path();
-        if path != newest && path.to_string_lossy().ends_with(EXTENSION) {
+        if path != newest && path.to_string_lossy().ends_with(FILE_EXTENSION) {
             // Sort by mtime, not by name: a run that began long ago may still be active.
             others.push((path.metadata()?.modified()?, path));
         }

@@ -12,7 +12,7 @@ use super::summary::summary_lines;
 /// The amount of output: quiet, normal or verbose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Verbosity {
-    /// Failures, warnings and the summary.
+    /// Only failures, warnings and the summary are printed.
     Quiet,
     /// The default: phases, the plan, waves and checks.
     #[default]

@@ -14,7 +14,7 @@ use super::style::count_noun;
 
 /// The options for printing consumed messages.
 pub struct PrinterOptions {
-    /// The form of a line.
+    /// The format in which each message is printed as a line.
     pub format: MessageFormat,
     /// Selects the messages to print.
     pub filter: MessageFilter,

@@ -17,7 +17,7 @@ use tracing::debug;
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::{Alert, AlertChange, ClusterSnapshot, OpenAlerts};
 
 use super::secret_mask::SecretMask;
@@ -30,7 +30,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, Default, Serialize)]
 pub struct AlertNotification {
     v: u32,
-    /// `firing`, `resolved` or `test`.
+    /// The notification's state: `firing`, `resolved` or `test`.
     state: &'static str,
     cluster: String,
     kind: String,
@@ -40,7 +40,7 @@ pub struct AlertNotification {
     help: String,
     /// The whole notification as readable text, in the field that Slack and Mattermost read.
     pub text: String,
-    /// The same text, in the field that Discord reads.
+    /// A copy of the notification's text, in the field that Discord reads.
     content: String,
 }
 
@@ -62,7 +62,7 @@ impl AlertNotification {
             (false, cause) => format!("{cluster}: {sentence} ({cause}). {help}"),
         };
         Self {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             state: if is_over { "resolved" } else { "firing" },
             cluster: cluster.to_owned(),
             kind: format!("{:?}", alert.kind),
@@ -84,7 +84,7 @@ impl AlertNotification {
     pub fn for_test(cluster: &str) -> Self {
         let text = format!("{cluster}: this is a test of `sdtd watch`.");
         Self {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             state: "test",
             cluster: cluster.to_owned(),
             content: text.clone(),

@@ -9,11 +9,11 @@ use tracing::debug;
 
 /// Unbuffered copies of the standard streams.
 pub struct StandardStreams {
-    /// Standard input.
+    /// An unbuffered copy of standard input.
     pub input: File,
-    /// Standard output.
+    /// An unbuffered copy of standard output.
     pub output: File,
-    /// Standard error.
+    /// An unbuffered copy of standard error.
     pub errors: File,
 }
 

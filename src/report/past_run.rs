@@ -18,7 +18,7 @@ pub struct PastRun {
     pub cluster: String,
     /// The command, such as `deploy`.
     pub command: String,
-    /// Unix time in seconds.
+    /// When the run began, as Unix time in seconds.
     pub time: u64,
     /// Duration in milliseconds; for an interrupted run, until its last event.
     pub took_ms: u64,

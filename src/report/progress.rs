@@ -9,7 +9,7 @@ use sdtd_model::id::HostName;
 #[derive(Debug, Clone, Default)]
 pub(super) struct WaveProgress {
     began_ms: u64,
-    /// The number of batches.
+    /// The number of batches in the wave.
     pub batches: usize,
     /// The number of batches that have ended, successfully or not.
     pub ended: usize,
@@ -40,7 +40,7 @@ impl WaveProgress {
 #[derive(Debug, Clone, Default)]
 pub(super) struct BatchProgress {
     began_ms: u64,
-    /// The number of steps.
+    /// The number of steps in the batch.
     pub steps: usize,
     /// The number of steps that have ended.
     pub seen: usize,

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Event, EventKind, Problem, SCHEMA};
+use sdtd_model::event::{Event, EventKind, Problem, SCHEMA_VERSION};
 
 use super::debug_log::{DebugLogReporter, is_debug_log_on_terminal};
 use super::{
@@ -18,7 +18,7 @@ pub enum OutputFormat {
     /// Live on a terminal, plain lines elsewhere.
     #[default]
     Auto,
-    /// One JSON object an event.
+    /// Each event is printed as one JSON object.
     Json,
 }
 
@@ -121,7 +121,7 @@ impl Reporter for Reporters {
             let kind = EventKind::warning(problem);
             // A reporter that fails on this warning is dropped too, without another warning.
             let _ = self.report_to_all(&Event {
-                v: SCHEMA,
+                v: SCHEMA_VERSION,
                 at_ms: event.at_ms,
                 kind,
             });

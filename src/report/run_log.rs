@@ -22,7 +22,7 @@ pub enum RunLogError {
     Read {
         /// The log's path.
         path: PathBuf,
-        /// The underlying error.
+        /// The I/O error from reading the run log.
         #[source]
         source: io::Error,
     },
@@ -31,9 +31,9 @@ pub enum RunLogError {
     Line {
         /// The log's path.
         path: PathBuf,
-        /// Which line, counted from 1.
+        /// The number of the run log's invalid line, counted from 1.
         line: usize,
-        /// The underlying error.
+        /// The error from parsing the line as a JSON event.
         #[source]
         source: serde_json::Error,
     },

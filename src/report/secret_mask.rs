@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use sdtd_model::event::Event;
 use sdtd_model::format::list_written_forms;
-use sdtd_model::secret::{DOTS, is_secret_key, mask_all};
+use sdtd_model::secret::{SECRET_MASK, is_secret_key, mask_all};
 
 /// Secrets shorter than this are not masked, since they would match parts of ordinary words.
 const MIN_SECRET_LENGTH: usize = 4;
@@ -90,7 +90,7 @@ impl SecretMask {
         // Longest first: masking a secret inside a longer one would leave the rest of that visible.
         found.sort_by_key(|needle| std::cmp::Reverse(needle.len()));
         for needle in found {
-            masked = masked.replace(needle, DOTS);
+            masked = masked.replace(needle, SECRET_MASK);
         }
         masked
     }
@@ -144,7 +144,7 @@ impl SecretMask {
             Value::Object(fields) => {
                 for (key, field) in fields {
                     if is_secret_key(key) && !field.is_null() {
-                        *field = Value::from(DOTS);
+                        *field = Value::from(SECRET_MASK);
                     } else {
                         self.mask_value_for_sharing(field);
                     }
@@ -181,7 +181,7 @@ fn escape_as_debug(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sdtd_model::event::{EventKind, SCHEMA};
+    use sdtd_model::event::{EventKind, SCHEMA_VERSION};
 
     #[test]
     fn longest_secret_is_masked_first() {
@@ -224,7 +224,7 @@ mod tests {
         let secrets = SecretMask::new(["pa\"ss\\word", "note"]);
         let text = "said pa\"ss\\word, note".to_owned();
         let event = Event {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             at_ms: 1,
             kind: EventKind::Note { text },
         };

@@ -8,7 +8,7 @@ use sdtd_model::event::{Event, EventKind};
 
 use super::style::{faint, format_duration, pad_right, remove_control_characters};
 
-/// The width of the bars.
+/// The width of the timing bars, in characters.
 const BAR_WIDTH: u64 = 40;
 
 /// The time that a phase or a wave of a run took.
@@ -169,7 +169,7 @@ pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sdtd_model::event::{Outcome, SCHEMA};
+    use sdtd_model::event::{Outcome, SCHEMA_VERSION};
 
     #[test]
     fn timeline_nests_waves_under_phases_and_marks_critical_path() {
@@ -226,7 +226,7 @@ mod tests {
         let events: Vec<Event> = at
             .into_iter()
             .map(|(at_ms, kind)| Event {
-                v: SCHEMA,
+                v: SCHEMA_VERSION,
                 at_ms,
                 kind,
             })

@@ -11,7 +11,7 @@ use super::cluster_tables::{self, TextTable};
 use super::style::{StatusMark, faint, pad_right, remove_control_characters, strong};
 
 /// The keys and what they do.
-const KEYS: [[&str; 2]; 9] = [
+const KEY_BINDINGS: [[&str; 2]; 9] = [
     ["1 2 3 4, Tab", "show hosts, instances, topics or groups"],
     [":NAME", "the same by name, such as :topics or :g"],
     ["j k, ↓ ↑", "select the next or the previous row"],
@@ -224,7 +224,7 @@ impl TopView {
             }
             PageContent::Help => TextTable {
                 headers: vec!["Key", "Action"],
-                rows: KEYS.map(|row| row.map(str::to_owned).into()).into(),
+                rows: KEY_BINDINGS.map(|row| row.map(str::to_owned).into()).into(),
                 if_empty: "",
             },
         };

@@ -9,7 +9,7 @@ use console::{Term, measure_text_width, strip_ansi_codes};
 const MIN_WIDTH: usize = 40;
 
 /// Line prefixes that cause a hanging indent: continuation lines align with the text after them.
-const MARKERS: [&str; 13] = [
+const HANGING_INDENT_MARKERS: [&str; 13] = [
     "= help: ",
     "help: ",
     "next: ",
@@ -85,7 +85,9 @@ fn is_quoted_source(line: &str) -> bool {
 fn hanging_indent(line: &str, width: usize) -> usize {
     let text = line.trim_start();
     let after_gap = text.split_once("  ").map(|(_, rest)| rest.trim_start());
-    let after_marker = MARKERS.iter().find_map(|marker| text.strip_prefix(marker));
+    let after_marker = HANGING_INDENT_MARKERS
+        .iter()
+        .find_map(|marker| text.strip_prefix(marker));
     [after_gap, after_marker, Some(text)]
         .into_iter()
         .flatten()

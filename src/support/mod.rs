@@ -60,7 +60,7 @@ type RenderedFiles = Vec<(InstanceId, Vec<DesiredFile>)>;
 
 /// A support bundle, and what it lacks.
 pub struct SupportData {
-    /// The bundle.
+    /// The collected files of the support bundle.
     pub bundle: SupportBundle,
     /// What could not be collected, as sentences for the user. The bundle lists it too.
     pub missed: Vec<String>,
@@ -286,7 +286,7 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
          secrets: check all files before you share them.\n\n",
         session.inventory.name,
         format_timestamp(now),
-        secret::DOTS
+        secret::SECRET_MASK
     );
 
     let parts = BTreeMap::from([

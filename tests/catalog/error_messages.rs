@@ -8,7 +8,7 @@ use sdtd_plan::PlanError;
 
 use crate::support::plans::{bare_plan, cluster};
 
-const SERVICE: &str = "\
+const DESCRIPTOR: &str = "\
 title: A broken thing
 versions: { \"1\": {} }
 roles:
@@ -32,7 +32,7 @@ fn write_service(files: &[(&str, &str)]) -> (tempfile::TempDir, PathBuf) {
 
 /// Returns the error from planning a service with this template.
 fn render_error(template: &str) -> RenderError {
-    let (_dir, path) = write_service(&[("service.yaml", SERVICE), ("own.conf.j2", template)]);
+    let (_dir, path) = write_service(&[("service.yaml", DESCRIPTOR), ("own.conf.j2", template)]);
     let catalog = Catalog::load(&[path]).unwrap();
     let cluster = cluster(
         "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { own: {} }\n",
@@ -104,7 +104,7 @@ fn load_error(path: &Path) -> String {
 
 #[test]
 fn an_error_in_a_descriptor_names_its_line_and_column() {
-    let unknown = SERVICE.replace("    run: {", "    rnu: {");
+    let unknown = DESCRIPTOR.replace("    run: {", "    rnu: {");
     let (_dir, path) = write_service(&[("service.yaml", &unknown)]);
     let message = load_error(&path);
     assert!(
@@ -121,7 +121,7 @@ fn an_error_in_a_descriptor_names_its_line_and_column() {
 
 #[test]
 fn a_missing_template_is_reported() {
-    let (_dir, path) = write_service(&[("service.yaml", SERVICE)]);
+    let (_dir, path) = write_service(&[("service.yaml", DESCRIPTOR)]);
     let catalog = Catalog::load(&[path]).unwrap();
     let cluster = cluster(
         "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { own: {} }\n",

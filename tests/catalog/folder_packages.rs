@@ -11,7 +11,7 @@ use sdtd_plan::package_request;
 
 use crate::support::plans::cluster;
 
-const SERVICE: &str = "title: T\nversions: { '1': {} }\n\
+const DESCRIPTOR: &str = "title: T\nversions: { '1': {} }\n\
     package: { link: /opt/thing, sources: [{ folder: { path: tree } }] }\n\
     roles: { one: { count: everywhere, run: { command: [/bin/sleep, infinity] } } }\n";
 const INVENTORY: &str = "cluster: c\nhosts: { h1: 10.0.0.1 }\nservices: { thing: {} }\n";
@@ -54,7 +54,7 @@ async fn binary_files_are_packed_unchanged() {
     let services = folder.path().join("services");
     let tree = services.join("thing/tree");
     std::fs::create_dir_all(tree.join("bin")).unwrap();
-    std::fs::write(services.join("thing/service.yaml"), SERVICE).unwrap();
+    std::fs::write(services.join("thing/service.yaml"), DESCRIPTOR).unwrap();
 
     let mut noise: Vec<u8> = (0..=255).cycle().take(5000).collect();
     let long = "a line\n".repeat(300_000).into_bytes();

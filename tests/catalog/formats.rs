@@ -16,7 +16,7 @@ use crate::support::rendered::Rendered;
 type Values = BTreeMap<String, String>;
 
 /// The fragments of the test values: everything that is special in any of the formats.
-const PIECES: [&str; 44] = [
+const VALUE_FRAGMENTS: [&str; 44] = [
     "\\",
     "\\n",
     "\\u00",
@@ -73,7 +73,7 @@ fn generate_values(extra: &[&str]) -> Values {
         usize::try_from(state % u64::try_from(end).unwrap()).unwrap()
     };
 
-    let mut pieces = PIECES.to_vec();
+    let mut pieces = VALUE_FRAGMENTS.to_vec();
     pieces.extend(extra);
     let mut texts: Vec<String> = [
         "",

@@ -99,7 +99,7 @@ fn read_services(services: &str, catalog: &Catalog) -> Cluster {
     )
 }
 
-const DATABASE: &str = "zookeeper: { servers: 3 }, postgresql: { servers: [a, b] }";
+const DATABASE_SERVICES: &str = "zookeeper: { servers: 3 }, postgresql: { servers: [a, b] }";
 
 #[test]
 fn a_new_service_gets_the_version_that_its_own_hosts_have() {
@@ -111,21 +111,21 @@ fn a_new_service_gets_the_version_that_its_own_hosts_have() {
         (["trixie", "bookworm", "trixie"], "15", "17"),
         (["unknown", "", "unknown"], "17", "21"),
     ] {
-        let hosts = Hosts::new(releases, DATABASE);
+        let hosts = Hosts::new(releases, DATABASE_SERVICES);
         let versions = (hosts.version_of("postgresql"), hosts.version_of("java"));
         assert_eq!(versions, (postgresql, java), "{releases:?}");
     }
 
     let named = Hosts::new(
         ["trixie"; 3],
-        &format!("java: {{ version: 17 }}, {DATABASE}"),
+        &format!("java: {{ version: 17 }}, {DATABASE_SERVICES}"),
     );
     assert_eq!(named.version_of("java"), "17");
 }
 
 #[test]
 fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
-    let services = format!("{DATABASE}, haproxy: {{ on: [a] }}");
+    let services = format!("{DATABASE_SERVICES}, haproxy: {{ on: [a] }}");
     let mut hosts = Hosts::new(["bookworm"; 3], &services);
     hosts.deploy_and_upgrade_hosts(&services);
 
@@ -151,7 +151,7 @@ fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
 
 #[test]
 fn a_version_missing_from_a_release_is_reported_with_where_it_can_run() {
-    let hosts = Hosts::new(["trixie", "bookworm", "trixie"], DATABASE);
+    let hosts = Hosts::new(["trixie", "bookworm", "trixie"], DATABASE_SERVICES);
     let input = PlanInput::of_facts(&hosts.cluster, &hosts.catalog, &hosts.facts);
     let missing = missing_apt_packages(input, input.packages);
     let (host, packages) = missing.first_key_value().unwrap();
@@ -163,11 +163,11 @@ fn a_version_missing_from_a_release_is_reported_with_where_it_can_run() {
     assert!(help.as_ref().unwrap().starts_with(advice), "{help:?}");
 }
 
-const TWO_JAVAS: &str = "zookeeper: { servers: [a, b, c] }, cassandra: { servers: [a] }";
+const MIXED_JAVA_SERVICES: &str = "zookeeper: { servers: [a, b, c] }, cassandra: { servers: [a] }";
 
 #[test]
 fn a_service_that_needs_an_older_java_gets_it_beside_the_newer_one() {
-    let hosts = Hosts::new(["trixie"; 3], TWO_JAVAS);
+    let hosts = Hosts::new(["trixie"; 3], MIXED_JAVA_SERVICES);
 
     let links = hosts.links_on("a");
     let (new, old) = (&links["/opt/java"], &links["/opt/java17"]);
@@ -186,10 +186,10 @@ fn a_service_that_needs_an_older_java_gets_it_beside_the_newer_one() {
 
 #[test]
 fn a_cluster_that_has_the_older_java_gets_no_second_one() {
-    let mut hosts = Hosts::new(["bookworm"; 3], TWO_JAVAS);
+    let mut hosts = Hosts::new(["bookworm"; 3], MIXED_JAVA_SERVICES);
     assert!(!hosts.cluster.services.contains_key("java17"));
 
-    hosts.deploy_and_upgrade_hosts(TWO_JAVAS);
+    hosts.deploy_and_upgrade_hosts(MIXED_JAVA_SERVICES);
     assert!(!hosts.cluster.services.contains_key("java17"));
 }
 

@@ -8,7 +8,7 @@ use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 use crate::support::golden::project_path;
 
 /// Stands in for Maven: it has a jar of `mill` in each version but 9.9.9.
-const MAVEN: &str = r#"#!/bin/sh
+const FAKE_MAVEN: &str = r#"#!/bin/sh
 version=$(sed -n 's|.*<artifactId>mill</artifactId><version>\([^<]*\)<.*|\1|p' pom.xml)
 [ "$version" != 9.9.9 ] || exit 1
 mkdir -p "jars/org/example/mill/$version"
@@ -34,7 +34,7 @@ fn prepare_catalog() -> Cli {
         let roots = format!("org.example:mill:{version}\n");
         cli.write(&format!("mill/packages/{version}.roots"), &roots);
     }
-    let maven = cli.write("mvn", MAVEN);
+    let maven = cli.write("mvn", FAKE_MAVEN);
     std::fs::set_permissions(maven, std::fs::Permissions::from_mode(0o755)).unwrap();
     cli
 }

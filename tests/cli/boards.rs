@@ -2,7 +2,7 @@
 
 use crate::support::cli::{Cli, CommandOutput};
 
-const SERVICE: &str = r#"title: A service that sleeps
+const DESCRIPTOR: &str = r#"title: A service that sleeps
 versions: { "1": {} }
 roles:
   server:
@@ -39,7 +39,7 @@ struct Cluster(Cli);
 impl Cluster {
     fn deploy() -> Self {
         let cli = Cli::new();
-        cli.write("my/idler/service.yaml", SERVICE);
+        cli.write("my/idler/service.yaml", DESCRIPTOR);
         let root = cli.path("board");
         cli.write_inventory(&format!(
             "cluster: c\nhosts:\n  a: {{ connection: local, address: 127.0.9.6, root: {} }}\n\

@@ -7,7 +7,7 @@ use crate::support::cli::{CommandOutput, path_without_build_tools, run_with_time
 use crate::support::simulator::packages::tar;
 
 /// A service whose only source is unreachable, so its package has to be supplied as a file.
-pub const CANDLE: &str = r#"title: Burns
+pub const CANDLE_DESCRIPTOR: &str = r#"title: Burns
 user: root
 versions: { "1": {} }
 package:
@@ -33,7 +33,7 @@ impl Machine {
     pub fn new() -> Self {
         let machine = Self(tempfile::tempdir().unwrap());
         machine.write("inventory.yaml", INVENTORY.as_bytes());
-        machine.write("odd/candle/service.yaml", CANDLE.as_bytes());
+        machine.write("odd/candle/service.yaml", CANDLE_DESCRIPTOR.as_bytes());
         machine
     }
 
@@ -162,7 +162,7 @@ fn a_version_missing_from_the_bundle_is_reported() {
     let (offline, _) = copy_bundle_to_offline_machine();
     offline.write(
         "odd/candle/service.yaml",
-        CANDLE.replace("\"1\":", "\"2\":").as_bytes(),
+        CANDLE_DESCRIPTOR.replace("\"1\":", "\"2\":").as_bytes(),
     );
     offline
         .sdtd(&["deploy", "--yes", "--packages", "b.tar"])

@@ -29,7 +29,7 @@ fn the_interface_of_version_1_0_still_exists() {
 
 /// Lists each command and its own long options, from the completions for bash.
 fn list_options(script: &str) -> BTreeSet<String> {
-    const HIDDEN: [&str; 5] = ["bench__worker", "help", "manual", "reference", "serve__"];
+    const HIDDEN_COMMANDS: [&str; 5] = ["bench__worker", "help", "manual", "reference", "serve__"];
     let lines: Vec<_> = script.lines().map(str::trim).collect();
     let mut options = BTreeSet::new();
     for pair in lines.windows(2) {
@@ -39,7 +39,7 @@ fn list_options(script: &str) -> BTreeSet<String> {
             continue;
         };
         let command = command.replace("__subcmd__", " ");
-        if HIDDEN
+        if HIDDEN_COMMANDS
             .iter()
             .any(|name| command.replace(' ', "__").contains(&format!("__{name}")))
         {

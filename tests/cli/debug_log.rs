@@ -27,27 +27,30 @@ const SUDO_PASSWORD: &str = "planted-for-sudo";
 
 /// A line of a file that is sent to the hosts. It is not masked, so it stays out of the log only if
 /// payloads are never logged.
-const PAYLOAD: &str = "# a line in a file";
+const PAYLOAD_LINE: &str = "# a line in a file";
 
 /// A hook that fails on one host, and prints the service's secrets there.
-const HOOK: &str = r#"#!/bin/sh
+const LEAKING_HOOK: &str = r#"#!/bin/sh
 [ "$SDTD_HOST" = n2 ] || exit 0
 echo "the disk /dev/sdb is missing" >&2
 cat "$SDTD_CONFIG/store.conf" >&2
 exit 2
 "#;
 
-/// A cluster of the service `store` that has [`HOOK`]. It is destroyed when dropped.
+/// A cluster of the service `store` that has [`LEAKING_HOOK`]. It is destroyed when dropped.
 struct FailingCluster(Cli);
 
 impl FailingCluster {
     fn new() -> Self {
         let cli = cli_with_store();
         cli.write_inventory(INVENTORY);
-        cli.write("store/hooks/prepare.sh", HOOK);
+        cli.write("store/hooks/prepare.sh", LEAKING_HOOK);
 
         let init = "    init: [{ name: prepare, hook: hooks/prepare.sh }]";
-        for (name, line) in [("store/service.yaml", init), ("store/start.sh.j2", PAYLOAD)] {
+        for (name, line) in [
+            ("store/service.yaml", init),
+            ("store/start.sh.j2", PAYLOAD_LINE),
+        ] {
             let text = fs::read_to_string(cli.path(name)).unwrap();
             cli.write(name, &format!("{text}{line}\n"));
         }
@@ -128,7 +131,7 @@ fn no_secret_is_in_the_log_on_the_screen_or_in_the_support_bundle() {
         logs += &output.stderr;
         logs += &fs::read_to_string(last_debug_log(&cluster.0, "c")).unwrap();
     }
-    assert_no_secret(&logs, PAYLOAD);
+    assert_no_secret(&logs, PAYLOAD_LINE);
 
     cluster.run("", "support --out help.tgz").assert_success();
     let unpack = |files: &str| {

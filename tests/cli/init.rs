@@ -8,7 +8,7 @@ use crate::support::golden::{assert_no_diffs, diff_with_golden, project_path};
 use crate::support::pty::in_terminal;
 
 /// The name of each golden inventory, and the flags that produce it.
-const CASES: [(&str, &str); 8] = [
+const GOLDEN_CASES: [(&str, &str); 8] = [
     (
         "five-boards",
         "--cluster velib --hosts pi[1-5].local --user pi --service kafka --count brokers=5",
@@ -92,7 +92,7 @@ fn the_firewall_is_open_to_the_address_that_reaches_the_hosts() {
 #[test]
 fn flags_write_an_inventory_that_plans() {
     let mut differences = Vec::new();
-    for (name, flags) in CASES {
+    for (name, flags) in GOLDEN_CASES {
         let workspace = Workspace::new();
         workspace
             .init(flags)

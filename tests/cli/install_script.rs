@@ -3,7 +3,7 @@
 use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 use crate::support::golden::project_path;
 
-const RELEASE: &str = r#"
+const FAKE_RELEASE_SCRIPT: &str = r#"
 mkdir bin release && cd release
 for name in x86_64 aarch64 armhf macos-aarch64; do
     folder=sdtd-1.2.3-$name
@@ -21,7 +21,7 @@ chmod +x *
 
 fn create_release() -> Cli {
     let cli = Cli::new();
-    run_with_timeout(&mut cli.shell(RELEASE), 60).assert_success();
+    run_with_timeout(&mut cli.shell(FAKE_RELEASE_SCRIPT), 60).assert_success();
     let script = project_path("scripts/install.sh");
     std::fs::copy(script, cli.path("release/install.sh")).unwrap();
     cli

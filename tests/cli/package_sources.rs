@@ -19,7 +19,7 @@ fn service_with_sources(name: &str, sources: &str) -> String {
     )
 }
 
-const MAVEN: &str = "{ maven: { lock: packages/1.lock, into: lib } }";
+const MAVEN_SOURCE: &str = "{ maven: { lock: packages/1.lock, into: lib } }";
 
 fn write_service(machine: &Machine, name: &str, sources: &str) {
     let descriptor = service_with_sources(name, sources);
@@ -33,7 +33,7 @@ fn machine_with_two_sources() -> Machine {
     let machine = Machine::new();
     machine.write("www/candle-1.tar", &tar("candle-1/lib/upstream.jar", "y"));
     let site = serve_files(machine.path("www"));
-    let sources = format!("{MAVEN}, {{ archive: {{ url: \"{site}/candle-1.tar\" }} }}");
+    let sources = format!("{MAVEN_SOURCE}, {{ archive: {{ url: \"{site}/candle-1.tar\" }} }}");
     write_service(&machine, "candle", &sources);
     write_inventory(&machine, "candle: { on: [n1] }");
     machine
@@ -117,7 +117,9 @@ fn a_package_of_the_distribution_for_a_new_host_replaces_none_on_the_others() {
     write_service(
         &machine,
         "candle",
-        &format!("{MAVEN}, {{ archive: {{ url: \"http://127.0.0.1:1/c.tar\" }} }}, {distribution}"),
+        &format!(
+            "{MAVEN_SOURCE}, {{ archive: {{ url: \"http://127.0.0.1:1/c.tar\" }} }}, {distribution}"
+        ),
     );
     write_inventory(&machine, "candle: { on: [n1] }");
     install_maven(&machine);
@@ -134,7 +136,7 @@ fn a_package_of_the_distribution_for_a_new_host_replaces_none_on_the_others() {
 fn all_missing_tools_are_reported_together_before_any_change() {
     let machine = Machine::new();
     let archives = "{ archives: { lacks: { lamp: the wick for lamps }, parts: [{ url: \"http://127.0.0.1:1/c.tar\" }] } }";
-    write_service(&machine, "candle", &format!("{MAVEN}, {archives}"));
+    write_service(&machine, "candle", &format!("{MAVEN_SOURCE}, {archives}"));
     write_service(
         &machine,
         "lamp",

@@ -34,7 +34,7 @@ x: { db-password: hunter-5, key: &k 'hunter-5' }
 "#;
 
 /// A service log with secrets that only their value or their context can identify.
-const LOG: &str = "a good line
+const LOG_WITH_SECRETS: &str = "a good line
 connected with hunter-1 as hunter-2 by hunter-3, hunter-4, hunter-6 and hunter-7
 	ssl.key.password = hunter-8
 see http://me:hunter-9@example.org/x
@@ -57,7 +57,10 @@ impl Machine {
             "home/local/c/n1/etc/kafka/server.properties",
             "num.partitions=6\nssl.keystore.password=hunter-6\n",
         );
-        machine.write("home/local/c/n1/var/log/kafka/kafka-broker.log", LOG);
+        machine.write(
+            "home/local/c/n1/var/log/kafka/kafka-broker.log",
+            LOG_WITH_SECRETS,
+        );
 
         // The ledger marks these files as managed by the cluster.
         let host_path = |path: &str| {

@@ -3,7 +3,7 @@
 
 use crate::support::cli::{Cli, CommandOutput, run_with_timeout};
 
-const SERVICE: &str = r#"title: A service whose check needs the lock
+const DESCRIPTOR: &str = r#"title: A service whose check needs the lock
 versions: { "1": {} }
 roles:
   server:
@@ -21,7 +21,7 @@ struct Cluster(Cli);
 impl Cluster {
     fn deploy(check: &str) -> (Self, CommandOutput) {
         let cli = Cli::new();
-        cli.write("my/idler/service.yaml", SERVICE);
+        cli.write("my/idler/service.yaml", DESCRIPTOR);
         cli.write("my/idler/motto.j2", "");
         cli.write("my/idler/hooks/check.sh", &format!("#!/bin/sh\n{check}\n"));
         cli.write_inventory(

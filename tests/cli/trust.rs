@@ -2,8 +2,8 @@
 
 use crate::support::cli::{Cli, run_with_timeout};
 
-const CLUSTER: &str = "cluster: theirs\nservices: { zookeeper: { servers: 1 } }\n";
-const LOCAL: &str = "hosts: { n1: { connection: local, memory: 1G } }\n";
+const INVENTORY_HEAD: &str = "cluster: theirs\nservices: { zookeeper: { servers: 1 } }\n";
+const LOCAL_HOSTS: &str = "hosts: { n1: { connection: local, memory: 1G } }\n";
 
 #[track_caller]
 fn assert_needs_consent(cli: &Cli) {
@@ -19,7 +19,7 @@ fn assert_needs_consent(cli: &Cli) {
 #[test]
 fn the_command_for_secrets_runs_only_with_consent_and_never_offline() {
     let cli = Cli::new();
-    let inventory = format!("{CLUSTER}{LOCAL}secrets: {{ command: touch ran }}\n");
+    let inventory = format!("{INVENTORY_HEAD}{LOCAL_HOSTS}secrets: {{ command: touch ran }}\n");
     cli.write_inventory(&inventory);
     assert_needs_consent(&cli);
 
@@ -39,7 +39,7 @@ fn the_command_for_secrets_runs_only_with_consent_and_never_offline() {
 fn commands_of_an_ssh_configuration_need_consent() {
     let cli = Cli::new();
     cli.write_inventory(&format!(
-        "{CLUSTER}hosts: {{ n1: pi1.local }}\nssh: {{ config: ./ssh }}\n"
+        "{INVENTORY_HEAD}hosts: {{ n1: pi1.local }}\nssh: {{ config: ./ssh }}\n"
     ));
     cli.write("ssh", "proxycommand=touch ran\n");
     assert_needs_consent(&cli);
@@ -58,7 +58,7 @@ fn paths_that_ssh_would_misread_are_refused() {
         ("inventory.yaml".to_owned(), "config: './cf[g]'"),
         (format!("{folder}/inventory.yaml"), "port: 1, key: ./key"),
     ] {
-        let text = format!("{CLUSTER}hosts: {{ n1: 127.0.0.9 }}\nssh: {{ {ssh} }}\n");
+        let text = format!("{INVENTORY_HEAD}hosts: {{ n1: 127.0.0.9 }}\nssh: {{ {ssh} }}\n");
         cli.write(&inventory, &text);
         let output = cli.run(&["plan", &inventory]);
         assert!(!cli.path("ran").exists(), "{output}");
@@ -70,8 +70,8 @@ fn paths_that_ssh_would_misread_are_refused() {
 fn scripts_in_the_root_of_a_local_host_need_consent() {
     let cli = Cli::new();
     cli.write_inventory(&format!(
-        "{CLUSTER}{}",
-        LOCAL.replace("memory", "root: ./r, memory")
+        "{INVENTORY_HEAD}{}",
+        LOCAL_HOSTS.replace("memory", "root: ./r, memory")
     ));
     let plant = "unit=r/var/lib/sdtd/theirs/units/zookeeper-server; mkdir -p $unit
         echo touch $PWD/ran >$unit/ctl; chmod +x $unit/ctl";
@@ -85,7 +85,7 @@ fn a_value_from_the_environment_is_in_no_plan() {
     std::fs::create_dir(cli.path("w")).unwrap();
     cli.write("w/run.sh", "sleep 9\n");
     let app = "apps: { w: { from: ./w, run: sh run.sh, env: { WORD: '${WORD}' } } }\n";
-    cli.write_inventory(&format!("cluster: theirs\n{LOCAL}{app}"));
+    cli.write_inventory(&format!("cluster: theirs\n{LOCAL_HOSTS}{app}"));
 
     for arguments in [&["plan", "--json"][..], &["plan", "--out", "saved"]] {
         let output =
@@ -110,7 +110,7 @@ fn a_template_that_never_terminates_is_stopped() {
         &format!("title: Spin\nversions: {{ '1': {{}} }}\nroles: {{ a: {role} }}\n"),
     );
     cli.write_inventory(&format!(
-        "cluster: theirs\n{LOCAL}services: {{ spin: {{}} }}\n"
+        "cluster: theirs\n{LOCAL_HOSTS}services: {{ spin: {{}} }}\n"
     ));
 
     let plan = &mut cli.sdtd(&["plan", "--offline", "--templates", "theirs"]);

@@ -13,11 +13,11 @@ use sdtd_host::{HostStatePaths, steps_script};
 use sdtd_packages::{AptSystem, DESCRIBE_HOST_SCRIPT, PackageCache};
 use sdtd_plan_model::Step;
 
-use crate::cli::bundle::{CANDLE, Machine};
+use crate::cli::bundle::{CANDLE_DESCRIPTOR, Machine};
 use crate::support::cli::{path_str, run_with_timeout};
 
 /// A fake apt-get. Calls with `Dir::State=` are the operator's; the others are the host's.
-const APT: &str = r#"#!/bin/sh
+const FAKE_APT_GET: &str = r#"#!/bin/sh
 echo "$*" >>BIN/../asked
 case "$*" in
   *Dir::State=*--print-uris*) LISTS
@@ -32,8 +32,9 @@ esac
 "#;
 
 /// Fakes of `dpkg` and `id`, as root sees them on a Debian host.
-const DPKG: &str = "#!/bin/sh\necho amd64\n";
-const ID: &str = "#!/bin/sh\n[ \"$*\" = -u ] && echo 0 && exit\nexec /usr/bin/id \"$@\"\n";
+const FAKE_DPKG: &str = "#!/bin/sh\necho amd64\n";
+const FAKE_ID_COMMAND: &str =
+    "#!/bin/sh\n[ \"$*\" = -u ] && echo 0 && exit\nexec /usr/bin/id \"$@\"\n";
 
 /// Creates a machine whose service is a distribution package. The shell commands `lists`,
 /// `mirror` and `install` run before the operator's search, its download, and the host's
@@ -41,9 +42,15 @@ const ID: &str = "#!/bin/sh\n[ \"$*\" = -u ] && echo 0 && exit\nexec /usr/bin/id
 fn machine_with_fake_apt(lists: &str, mirror: &str, install: &str) -> Machine {
     let machine = Machine::new();
     let bin = machine.path("bin");
-    let apt = APT.replace("MIRROR", mirror).replace("INSTALL", install);
+    let apt = FAKE_APT_GET
+        .replace("MIRROR", mirror)
+        .replace("INSTALL", install);
     let apt = apt.replace("LISTS", lists).replace("BIN", path_str(&bin));
-    for (name, body) in [("apt-get", apt.as_str()), ("dpkg", DPKG), ("id", ID)] {
+    for (name, body) in [
+        ("apt-get", apt.as_str()),
+        ("dpkg", FAKE_DPKG),
+        ("id", FAKE_ID_COMMAND),
+    ] {
         machine.write(&format!("bin/{name}"), body.as_bytes());
         let mode = fs::Permissions::from_mode(0o755);
         fs::set_permissions(bin.join(name), mode).unwrap();
@@ -55,7 +62,7 @@ fn machine_with_fake_apt(lists: &str, mirror: &str, install: &str) -> Machine {
         home.display()
     );
     let archive = "archive: { url: \"http://127.0.0.1:1/candle-{{ version }}.tar\" }";
-    let service = CANDLE.replace(archive, &source);
+    let service = CANDLE_DESCRIPTOR.replace(archive, &source);
     machine.write("odd/candle/service.yaml", service.as_bytes());
     machine
 }

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use sdtd_host::lock::{
-    ClusterLock, LEASE, LockError, LockOwner, LockRequest, LockResponse, LockWait, ask_all_hosts,
-    lock_script, parse_response, with_lock,
+    ClusterLock, LEASE_SECONDS, LockError, LockOwner, LockRequest, LockResponse, LockWait,
+    ask_all_hosts, lock_script, parse_response, with_lock,
 };
 use sdtd_host::{ConnectedHosts, HostStatePaths, RemoteHost};
 use sdtd_model::StopSignal;
@@ -134,7 +134,7 @@ async fn a_majority_is_enough_and_nothing_is_left_behind() {
 #[tokio::test]
 async fn an_expired_lease_can_be_taken_over() {
     let fixture = three_hosts();
-    fixture.hold(&["h1", "h2", "h3"], &remote_owner(), LEASE + 1);
+    fixture.hold(&["h1", "h2", "h3"], &remote_owner(), LEASE_SECONDS + 1);
     assert!(fixture.take("mine").await.is_ok());
 }
 

@@ -23,7 +23,7 @@ use crate::support::simulator::with_paused_time;
 use crate::support::ssh_servers::{Servers, address};
 
 /// How long an unused connection persists.
-const IDLE: Duration = Duration::from_secs(2);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn host_name(n: usize) -> HostName {
     format!("h{n}").parse().unwrap()
@@ -33,7 +33,7 @@ async fn connect(servers: &Servers, n: usize, folder: &Path) -> RemoteHost {
     let options = SshOptions {
         destination: address(n),
         config: Some(servers.config()),
-        persist: Some(IDLE),
+        persist: Some(IDLE_TIMEOUT),
         ..SshOptions::default()
     };
     let sockets = SocketPaths {
@@ -79,7 +79,7 @@ async fn a_connection_survives_idle_time_and_reconnects_when_lost() {
     let remote = connect(&servers, 1, folder.path()).await;
     let first = master_pid(folder.path());
 
-    tokio::time::sleep(3 * IDLE).await;
+    tokio::time::sleep(3 * IDLE_TIMEOUT).await;
     assert!(is_responsive(&remote).await, "after a pause");
     assert_eq!(
         master_pid(folder.path()),
@@ -105,7 +105,7 @@ async fn a_connection_survives_idle_time_and_reconnects_when_lost() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    let ended = tokio::time::timeout(10 * IDLE, ended).await;
+    let ended = tokio::time::timeout(10 * IDLE_TIMEOUT, ended).await;
     ended.expect("the master ends soon after the run");
 }
 

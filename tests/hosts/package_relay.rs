@@ -34,7 +34,7 @@ use crate::support::simulator::with_paused_time;
 /// Large enough that relaying pays off with four hosts.
 const PACKAGE_SIZE: usize = 12 << 20;
 const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
-const STORE: &str = "/opt/sdtd/store/kit-1-x";
+const STORE_PATH: &str = "/opt/sdtd/store/kit-1-x";
 
 /// SSH servers, and a package to install on them.
 struct RelayFixture {
@@ -132,7 +132,7 @@ impl RelayFixture {
                 name: "kit".to_owned(),
                 version: "1".to_owned(),
                 sha256: self.sha256.clone(),
-                store: STORE.to_owned(),
+                store: STORE_PATH.to_owned(),
                 size: self.size,
                 strip: 1,
                 gzip: false,
@@ -141,7 +141,7 @@ impl RelayFixture {
             }],
         };
         Plan {
-            format: sdtd_plan_model::FORMAT,
+            format: sdtd_plan_model::PLAN_FORMAT_VERSION,
             basis: String::new(),
             memory: Vec::new(),
             new_instances: BTreeSet::new(),
@@ -252,7 +252,7 @@ impl RelayFixture {
             outcome.notes
         );
         for n in 1..=self.hosts.len() {
-            let size = fs::metadata(self.servers.on(n, STORE).join("data"))
+            let size = fs::metadata(self.servers.on(n, STORE_PATH).join("data"))
                 .unwrap()
                 .len();
             assert_eq!(size, PACKAGE_SIZE as u64);

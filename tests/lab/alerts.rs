@@ -17,7 +17,7 @@ use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{Lab, address};
 
 /// The delay of all alerts in this test.
-const DELAY: [&str; 2] = ["--alert-after", "10s"];
+const ALERT_DELAY_ARGS: [&str; 2] = ["--alert-after", "10s"];
 
 /// A cluster of five hosts: pi4 has only a broker, and pi5 has only a server of the quorum.
 const SERVICES: &str = "services:\n  zookeeper: { servers: [pi1, pi2, pi5] }\n  kafka: { brokers: [pi2, pi3, pi4] }\n\
@@ -49,7 +49,7 @@ impl AlertObservers {
             "promtool check metrics <metrics; grep -q ^zk_znode_count metrics
              sdtd dashboard --print prometheus-rules >rules.yml; promtool check rules rules.yml
              sdtd dashboard --print prometheus-rules {} >rules.yml",
-            DELAY.join(" ")
+            ALERT_DELAY_ARGS.join(" ")
         );
         run_with_timeout(&mut cli.shell(&checks), 60).assert_success();
 
@@ -92,9 +92,13 @@ impl AlertObservers {
     /// `STATE KIND SUBJECT` per line.
     fn run_watch(&self) -> String {
         let command = r#"echo "$SDTD_ALERT_STATE $SDTD_ALERT_KIND $SDTD_ALERT_SUBJECT" >>sent"#;
-        let output = self
-            .cli
-            .run(&[&["watch", "--once", "--command", command][..], &DELAY].concat());
+        let output = self.cli.run(
+            &[
+                &["watch", "--once", "--command", command][..],
+                &ALERT_DELAY_ARGS,
+            ]
+            .concat(),
+        );
         assert!(matches!(output.code, Some(0 | 4)), "{}", output.combined());
         std::fs::read_to_string(self.cli.path("sent")).unwrap_or_default()
     }

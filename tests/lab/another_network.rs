@@ -6,7 +6,7 @@ use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{HOSTS, Lab};
 
 const PSQL: &str = "/opt/postgresql/bin/psql -h /var/lib/sdtd-postgresql/tmp -U postgres -At";
-const HDFS: &str = "HADOOP_USER_NAME=hdfs sh /etc/hdfs/client/run.sh hdfs dfs";
+const HDFS_COMMAND: &str = "HADOOP_USER_NAME=hdfs sh /etc/hdfs/client/run.sh hdfs dfs";
 
 pub fn kraft_3_keeps_its_messages(lab: &mut Lab) {
     move_kafka(
@@ -64,13 +64,17 @@ pub fn hdfs_and_postgresql_keep_their_data(lab: &mut Lab) {
          hdfs: { namenodes: [pi1, pi2], journalnodes: [pi1, pi2, pi3], datanodes: [pi3, pi4, pi5] }\n  \
          postgresql: { servers: [pi4, pi5] }",
     );
-    lab.on("pi3", &format!("echo kept | {HDFS} -put - /tmp/note"));
+    lab.on(
+        "pi3",
+        &format!("echo kept | {HDFS_COMMAND} -put - /tmp/note"),
+    );
     run_on_primary(lab, "create table notes as select 42 as answer");
 
     move_hosts(lab, &cli, &inventory);
 
     assert_eq!(
-        lab.on("pi3", &format!("{HDFS} -cat /tmp/note")).trim(),
+        lab.on("pi3", &format!("{HDFS_COMMAND} -cat /tmp/note"))
+            .trim(),
         "kept"
     );
     run_on_primary(lab, "insert into notes select answer + 1 from notes");

@@ -8,11 +8,11 @@ use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
 
-const DATA: &str = "/var/lib/kafka";
+const DATA_FOLDER: &str = "/var/lib/kafka";
 
 pub fn bench_identifies_each_injected_bottleneck(lab: &mut Lab) {
     lab.reset_hosts();
-    lab.run(&["loop", "pi3", DATA, "8000"]);
+    lab.run(&["loop", "pi3", DATA_FOLDER, "8000"]);
     let cli = Cli::new();
     let services = "services:\n  zookeeper: { servers: [pi4] }\n  kafka: { brokers: [pi1, pi2, pi3] }\ntopics:\n  numbers: { partitions: 3 }\n";
     // Only the hosts and the lab's SSH configuration know these names.
@@ -30,9 +30,9 @@ pub fn bench_identifies_each_injected_bottleneck(lab: &mut Lab) {
     for (command, limit, bottleneck) in [
         (&["limit", "pi1"][..], "24", "network"),
         (&["cpu", "pi2"], "5", "cpu"),
-        (&["disk", "pi3", DATA], "3", "disk"),
+        (&["disk", "pi3", DATA_FOLDER], "3", "disk"),
     ] {
-        lab.on("pi3", &format!("sync -f {DATA}"));
+        lab.on("pi3", &format!("sync -f {DATA_FOLDER}"));
         lab.run(&[command, &[limit]].concat());
         let result = run_bench(&cli);
         lab.run(&[command, &["0"]].concat());

@@ -19,7 +19,7 @@ const SERVICES: &str = "services:
     jvm: [-Dcassandra.ring_delay_ms=5000, -Dcassandra.skip_wait_for_gossip_to_settle=0]
 ";
 const UNIT: &str = "cassandra-server";
-const DATA: &str = "/var/lib/cassandra/server";
+const DATA_FOLDER: &str = "/var/lib/cassandra/server";
 
 /// Deploys three servers and changes them under load. With `./test --full`, a server also loses
 /// its disk.
@@ -75,7 +75,8 @@ fn wait_until_healthy(cli: &Cli, inventory: &Path) {
 
 /// Returns the hosts on which a server has data.
 fn hosts_with_server(lab: &Lab) -> Vec<&'static str> {
-    let has_data = |host: &&str| lab.try_on(host, &format!("test -e {DATA}")).code == Some(0);
+    let has_data =
+        |host: &&str| lab.try_on(host, &format!("test -e {DATA_FOLDER}")).code == Some(0);
     HOSTS.into_iter().filter(has_data).collect()
 }
 
@@ -85,7 +86,7 @@ fn lose_disk(lab: &Lab, cli: &Cli, inventory: &Path) {
     lab.on(
         "pi1",
         &format!(
-            "systemctl stop {UNIT} && rm -rf {DATA} && install -d -o cassandra -g cassandra -m 750 {DATA}"
+            "systemctl stop {UNIT} && rm -rf {DATA_FOLDER} && install -d -o cassandra -g cassandra -m 750 {DATA_FOLDER}"
         ),
     );
 

@@ -12,7 +12,7 @@ use crate::support::lab::{HOSTS, Lab};
 use super::hadoop::pages::assert_pages_survive;
 
 /// The floating address, which is not the address of any host.
-const ADDRESS: &str = "10.77.0.100";
+const FLOATING_ADDRESS: &str = "10.77.0.100";
 const SERVICES: &str = "services:\n  zeppelin: { servers: [pi1, pi4] }\n  haproxy: {}\n  \
                         keepalived: { address: 10.77.0.100/24, interface: host0 }\n";
 /// The longest that a failover may take.
@@ -58,7 +58,7 @@ pub fn the_address_moves_when_its_host_fails(lab: &mut Lab) {
 }
 
 fn find_hosts_with_address<'a>(lab: &Lab, hosts: &[&'a str]) -> Vec<&'a str> {
-    let script = format!("ip -4 address | grep -q ' {ADDRESS}/'");
+    let script = format!("ip -4 address | grep -q ' {FLOATING_ADDRESS}/'");
     let has = |host: &&&str| lab.try_on(host, &script).code == Some(0);
     hosts.iter().filter(has).copied().collect()
 }
@@ -66,7 +66,7 @@ fn find_hosts_with_address<'a>(lab: &Lab, hosts: &[&'a str]) -> Vec<&'a str> {
 /// Waits until only this host has the address, and the load balancer accepts connections there.
 fn wait_for_address_on(lab: &Lab, host: &str, hosts: &[&str]) {
     let began = Instant::now();
-    let endpoint = format!("{ADDRESS}:19090").parse().unwrap();
+    let endpoint = format!("{FLOATING_ADDRESS}:19090").parse().unwrap();
     loop {
         let has = find_hosts_with_address(lab, hosts);
         let answers = TcpStream::connect_timeout(&endpoint, Duration::from_secs(1)).is_ok();

@@ -13,7 +13,7 @@ use crate::support::pages::{blocks, walk_through};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The host on which the user works.
-const OPERATOR: &str = "pi6";
+const OPERATOR_HOST: &str = "pi6";
 
 pub fn raspberry_pi_guide_output_matches_the_docs(lab: &mut Lab) {
     lab.reset_hosts();
@@ -50,7 +50,7 @@ pub fn a_bare_host_installs_the_release_and_operates_a_cluster(lab: &mut Lab) {
     let release = build_release();
     lab.recreate_hosts(&["--nodes", "6"]);
     lab.mark_changed();
-    lab.on(OPERATOR, "! command -v cc java mvn");
+    lab.on(OPERATOR_HOST, "! command -v cc java mvn");
 
     let cli = Cli::new();
     let url = serve_files_at(OPERATOR_ADDRESS, release.clone());
@@ -100,7 +100,7 @@ pub fn a_bare_host_installs_the_release_and_operates_a_cluster(lab: &mut Lab) {
     );
     run_as_user(&from_package);
 
-    let inventory = lab.on(OPERATOR, "cat /tmp/inventory.yaml");
+    let inventory = lab.on(OPERATOR_HOST, "cat /tmp/inventory.yaml");
     let ssh = format!("ssh: {{ config: {}, ", ssh_config().display());
     cli.write_inventory(&inventory.replace("ssh: { ", &ssh));
     let emulated = format!(
@@ -132,7 +132,7 @@ fn run_as_user(script: &str) -> String {
     let mut ssh = Command::new("ssh");
     ssh.arg("-F").arg(ssh_config());
     ssh.args([
-        OPERATOR,
+        OPERATOR_HOST,
         "bash",
         "-lec",
         &sdtd_model::format::shell::quote(script),

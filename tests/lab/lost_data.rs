@@ -8,7 +8,7 @@ use crate::support::lab::{DEFAULT_CLUSTER, Lab};
 use super::clients::{consume_from, produce_to};
 
 /// Each unit on pi2, with its user and data folder.
-const FOLDERS: [(&str, &str, &str); 2] = [
+const DATA_FOLDERS: [(&str, &str, &str); 2] = [
     ("kafka-broker", "kafka", "/var/lib/kafka/broker"),
     ("zookeeper-server", "zookeeper", "/var/lib/zookeeper/server"),
 ];
@@ -25,12 +25,12 @@ pub fn nothing_starts_on_an_empty_data_folder_by_itself(lab: &mut Lab) {
         produce_to(TOPIC, "pi1", n, message);
     }
 
-    for (unit, user, folder) in FOLDERS {
+    for (unit, user, folder) in DATA_FOLDERS {
         lab.on("pi2", &format!(
             "systemctl stop {unit} && mv {folder} {folder}.away && install -d -o {user} -g {user} -m 750 {folder}"
         ));
     }
-    for (unit, _, folder) in FOLDERS {
+    for (unit, _, folder) in DATA_FOLDERS {
         lab.on("pi2", &format!("! systemctl start {unit}"));
         let journal = lab.on(
             "pi2",
@@ -42,7 +42,7 @@ pub fn nothing_starts_on_an_empty_data_folder_by_itself(lab: &mut Lab) {
 
     let refused = cli.run(&["deploy", path, "--yes"]).assert_code(6);
     refused.assert_contains(&["kafka.broker@pi2", "zookeeper.server@pi2", "--reinitialize"]);
-    for (_, _, folder) in FOLDERS {
+    for (_, _, folder) in DATA_FOLDERS {
         lab.on(
             "pi2",
             &format!("! test -e {folder}/version-2 && ! test -e {folder}/meta.properties"),

@@ -16,7 +16,7 @@ const PACKAGE_SIZE: u64 = 48 << 20;
 const PRINT_AUTHORIZED_KEYS: &str = "cat /home/pi/.ssh/authorized_keys";
 const RELAY_KEY_COMMENT: &str = "sdtd-fan-out";
 
-const SERVICE: &str = r#"title: Something heavy
+const DESCRIPTOR: &str = r#"title: Something heavy
 versions: { "1": {} }
 package:
   link: /opt/ballast
@@ -32,7 +32,7 @@ fn write_large_service(cli: &Cli) -> PathBuf {
     let folder = cli.path("services");
     let tree = folder.join("ballast/tree");
     std::fs::create_dir_all(&tree).unwrap();
-    std::fs::write(folder.join("ballast/service.yaml"), SERVICE).unwrap();
+    std::fs::write(folder.join("ballast/service.yaml"), DESCRIPTOR).unwrap();
 
     let mut random = std::fs::File::open("/dev/urandom").unwrap();
     let mut bytes = std::io::Read::by_ref(&mut random);

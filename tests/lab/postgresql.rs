@@ -11,7 +11,7 @@ use crate::support::lab::inventory::Inventory;
 use crate::support::load::assert_pause_within;
 
 /// The client that writes. It needs a host with a server, for Python's PostgreSQL library.
-const CLIENT: &str = include_str!("commits.py");
+const CLIENT_SOURCE: &str = include_str!("commits.py");
 /// The longest pause of writes, in milliseconds, on a machine that does nothing else.
 const FAILOVER_PAUSE_MS: u64 = 30_000;
 
@@ -174,7 +174,7 @@ impl DatabaseCluster<'_> {
         self.cli.run(&["verify", self.path]).assert_success();
         let (primary, host) = self.servers();
 
-        let client = sdtd_model::format::shell::quote(CLIENT);
+        let client = sdtd_model::format::shell::quote(CLIENT_SOURCE);
         lab.on(
             &host,
             &format!("printf '%s' {client} >/tmp/commits.py; rm -f /tmp/commits"),

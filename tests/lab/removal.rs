@@ -13,7 +13,7 @@ const POSTGRESQL: &str = "  postgresql: { servers: [pi4, pi5] }\n";
 const HAPROXY: &str = "  haproxy: { on: [pi1, pi2] }\n";
 
 /// A user-defined service that keeps its state in PostgreSQL, like Airflow and Grafana.
-const TENANT: &str = "
+const TENANT_DESCRIPTOR: &str = "
 title: A program with a database
 needs: [postgresql]
 versions: { '1': {} }
@@ -95,7 +95,7 @@ pub fn postgresql_and_haproxy_are_added_and_removed_under_kafka_load(lab: &mut L
 
     let services = cli.path("services");
     std::fs::create_dir_all(services.join("tenant")).unwrap();
-    cli.write("services/tenant/service.yaml", TENANT);
+    cli.write("services/tenant/service.yaml", TENANT_DESCRIPTOR);
     let with_folder = ["--templates", path_str(&services)];
     deploy(
         &cli,
@@ -168,7 +168,7 @@ pub fn postgresql_and_haproxy_are_added_and_removed_under_kafka_load(lab: &mut L
 /// HBase keeps all its data in ZooKeeper and HDFS, so `--delete-data` must delete it there, after
 /// HBase itself has been removed.
 pub fn removed_hbase_keeps_its_tables_until_its_data_is_deleted(lab: &mut Lab) {
-    const STORES: &str = "services:\n  zookeeper: { servers: [pi1] }\n  \
+    const STORAGE_SERVICES: &str = "services:\n  zookeeper: { servers: [pi1] }\n  \
         hdfs: { namenodes: [pi2], datanodes: [pi3] }\n";
     const HBASE: &str = "  hbase: { masters: [pi4], regionservers: [pi5] }\n";
     let hdfs = |lab: &Lab, command: &str| {
@@ -179,11 +179,11 @@ pub fn removed_hbase_keeps_its_tables_until_its_data_is_deleted(lab: &mut Lab) {
     };
     lab.reset_hosts();
     let cli = Cli::new();
-    deploy(&cli, &[STORES], &[]);
-    deploy(&cli, &[STORES, HBASE], &[]);
+    deploy(&cli, &[STORAGE_SERVICES], &[]);
+    deploy(&cli, &[STORAGE_SERVICES, HBASE], &[]);
     let id = hdfs(lab, "-cat /hbase/hbase.id | sha256sum");
 
-    deploy(&cli, &[STORES], &[])
+    deploy(&cli, &[STORAGE_SERVICES], &[])
         .assert_contains(&["the data of hbase are kept in hdfs and in zookeeper"]);
     for host in ["pi4", "pi5"] {
         assert_eq!(
@@ -193,12 +193,13 @@ pub fn removed_hbase_keeps_its_tables_until_its_data_is_deleted(lab: &mut Lab) {
     }
 
     // The deploy verifies that each region of the tables can be read.
-    deploy(&cli, &[STORES, HBASE], &[]);
+    deploy(&cli, &[STORAGE_SERVICES, HBASE], &[]);
     assert_eq!(hdfs(lab, "-cat /hbase/hbase.id | sha256sum"), id);
     assert!(hdfs(lab, "-ls /").contains("/hbase"));
 
-    deploy(&cli, &[STORES], &[]);
-    deploy(&cli, &[STORES], &["--delete-data", "hbase"]).assert_contains(&["/hbase in hdfs"]);
+    deploy(&cli, &[STORAGE_SERVICES], &[]);
+    deploy(&cli, &[STORAGE_SERVICES], &["--delete-data", "hbase"])
+        .assert_contains(&["/hbase in hdfs"]);
     assert!(!hdfs(lab, "-ls /").contains("/hbase"));
     assert_eq!(list_znodes(lab, "/"), "[zookeeper]");
 }

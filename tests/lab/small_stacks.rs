@@ -56,7 +56,7 @@ pub fn flink_and_grafana_need_no_other_service(lab: &mut Lab) {
         "{KAFKA}  flink: {{ jobmanagers: [pi1], taskmanagers: [pi1] }}\n  \
          grafana: {{ servers: [pi1], {} }}\n{TOPICS}\
          jobs:\n  copy: {{ file: copy.sql }}\n",
-        grafana::SETTING
+        grafana::PACKAGE_SETTING
     );
     let inventory = deploy_to_one_host(lab, &cli, &services, &["flink", "grafana"]);
     let grafana = format!("{}:3000", address("pi1"));

@@ -14,7 +14,7 @@ use crate::support::lab::{HOSTS, Lab, address, grafana, ssh_config};
 /// The longest that one command may take, in seconds.
 const COMMAND_TIMEOUT: u64 = 3600;
 /// How long a killed host stays off: long enough for every failover to end.
-const OUTAGE: Duration = Duration::from_secs(75);
+const OUTAGE_DURATION: Duration = Duration::from_secs(75);
 
 /// Deploys the example, kills each host, and restores a backup.
 pub fn the_weather_example_survives_dead_hosts_and_a_restore(lab: &mut Lab) {
@@ -46,7 +46,7 @@ fn copy_example(cli: &Cli) {
     let ssh = format!("ssh: {{ config: {} }}", path_str(&ssh_config()));
     let mut inventory = inventory.replace("ssh: { user: pi }", &ssh).replace(
         "grafana: { ",
-        &format!("grafana: {{ {}, ", grafana::SETTING),
+        &format!("grafana: {{ {}, ", grafana::PACKAGE_SETTING),
     );
     grafana::write_archive(cli);
     for host in HOSTS {
@@ -91,7 +91,7 @@ fn kill_under_load(lab: &mut Lab, cli: &Cli, host: &str) {
     std::thread::sleep(Duration::from_secs(10));
 
     lab.run(&["kill", host]);
-    std::thread::sleep(OUTAGE);
+    std::thread::sleep(OUTAGE_DURATION);
     lab.run(&["boot", host]);
 
     let deadline = Instant::now() + Duration::from_secs(900);

@@ -15,7 +15,7 @@ use super::{DestroyOnDrop, address, cluster_index, read_pid_files};
 const SECRET: &str = "a-secret-of-the-test";
 
 /// An HTTP server that responds with its version and the length of its secret.
-const SERVER: &str = r#"
+const SERVER_SOURCE: &str = r#"
 import http.server, os
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -102,7 +102,7 @@ pub fn an_app_is_updated_rolled_back_and_removed_while_it_serves() {
     skip_unless_root("to install packages");
     let site = AppCluster::new();
     let cli = &site.cli;
-    cli.write("code/main.py", &SERVER.replace("VERSION", "first"));
+    cli.write("code/main.py", &SERVER_SOURCE.replace("VERSION", "first"));
     cli.write("key", &format!("{SECRET}\n"));
     let apps = "apps:\n  api: { from: code, run: python3 main.py, on: 2, port: 8000, health: /up,\n    \
         route: { port: 8080, path: /api }, secrets: { KEY: { file: key } }, ready_within: 40s }\n";
@@ -118,7 +118,7 @@ pub fn an_app_is_updated_rolled_back_and_removed_while_it_serves() {
     assert_eq!(site.get("/api/version"), "first 20");
     cli.assert_up_to_date(&inventory);
 
-    cli.write("code/main.py", &SERVER.replace("VERSION", "second"));
+    cli.write("code/main.py", &SERVER_SOURCE.replace("VERSION", "second"));
     let (updated, responses) = site.deploy_under_load();
     updated.assert_success();
     assert_eq!(
@@ -140,7 +140,7 @@ pub fn an_app_is_updated_rolled_back_and_removed_while_it_serves() {
     cli.run(&["status", path_str(&inventory)]).assert_success();
 
     // The load balancer checks the new health path, so its configuration must be rolled back too.
-    cli.write("code/main.py", &SERVER.replace("VERSION", "second"));
+    cli.write("code/main.py", &SERVER_SOURCE.replace("VERSION", "second"));
     site.write_inventory(&apps.replace("health: /up", "health: /missing"));
     let failed = cli.run(&["deploy", "--yes"]).assert_code(1);
     failed.assert_contains(&["status 404", "the earlier version runs again"]);

@@ -166,4 +166,17 @@ pub fn an_hdfs_backup_restores_the_snapshot_setting_and_reports_a_deleted_file()
         "there is no snapshot",
         "@failed the file /large can't be read",
     ]);
+
+    // HDFS refuses to rename a directory that has snapshots, and its ancestors.
+    shell(
+        "hdfs dfs -mkdir -p /a/b; echo first | hdfs dfs -put - /a/b/f
+         hdfs dfsadmin -allowSnapshot /a/b; hdfs dfs -createSnapshot /a/b mine
+         sdtd backup --to saved
+         echo second | hdfs dfs -put -f - /a/b/f; hdfs dfs -touchz /a/later; hdfs dfs -chmod 700 /a/b
+         sdtd restore --from saved --replace --yes
+         hdfs dfs -test -e /a/later || echo gone
+         echo $(hdfs dfs -cat /a/b/f /a/b/.snapshot/mine/f) $(hdfs dfs -stat %a /a/b)",
+    )
+    .assert_success()
+    .assert_contains(&["gone\nfirst first 755"]);
 }

@@ -14,7 +14,7 @@ use crate::support::random::seeded_rng;
 use super::address;
 
 /// Paths that the test's service uses, and paths that it does not.
-const PATHS: [&str; 14] = [
+const CANDIDATE_PATHS: [&str; 14] = [
     "etc/lamp/",
     "etc/lamp/lamp.conf",
     "etc/lamp/notes of mine.txt",
@@ -48,12 +48,12 @@ fn read_tree(root: &Path) -> BTreeMap<String, (u32, Option<String>)> {
     found
 }
 
-/// Creates up to three random paths of `PATHS` in a host's folder. A name that ends in `/` is an
-/// empty folder.
+/// Creates up to three random paths of `CANDIDATE_PATHS` in a host's folder. A name that ends in
+/// `/` is an empty folder.
 fn create_random_files(rng: &mut fastrand::Rng, root: &Path) {
     std::fs::create_dir_all(root).unwrap();
     for _ in 0..rng.usize(..4) {
-        let name = PATHS[rng.usize(..PATHS.len())];
+        let name = CANDIDATE_PATHS[rng.usize(..CANDIDATE_PATHS.len())];
         let path = root.join(name);
         let folder = if name.ends_with('/') {
             Some(path.as_path())

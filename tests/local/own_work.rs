@@ -62,6 +62,17 @@ fn check_mistakes(cli: &Cli) {
             127,
             "there is no command `no`",
         ),
+        (
+            "sdtd shell kafka -- --list",
+            2,
+            "no client that takes `--list`",
+        ),
+        ("sdtd shell n1@n1 -- true", 2, "`n1` is a host"),
+        (
+            "SDTD_SUDO_PASSWORD=x sdtd connect -- 'exit ${#SDTD_SUDO_PASSWORD}'",
+            0,
+            "",
+        ),
         ("sdtd connect kafka", 2, "it has web"),
         ("sdtd connect -- 'exit 7'", 7, ""),
     ] {
@@ -150,4 +161,10 @@ fn check_tunnels(cli: &Cli) {
     )
     .stdout;
     assert_eq!(tokens.lines().next(), tokens.lines().nth(1));
+
+    // The command's own children end too if sdtd is killed.
+    let script = "sdtd connect -- 'sleep 600 & echo $! >child; wait' &
+        until [ -s child ]; do sleep 0.1; done; sleep 1; kill -9 $!
+        while grep -qs '^State:.[RS]' /proc/$(cat child)/status; do sleep 0.1; done";
+    run(cli, script).assert_success();
 }

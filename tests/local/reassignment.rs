@@ -22,7 +22,7 @@ use super::{
 
 /// The size of the topic that moves. A replica must need several fetches, since the first is never
 /// throttled.
-const MESSAGES: usize = 800_000;
+const MESSAGE_COUNT: usize = 800_000;
 /// A throttle at which no move finishes, in bytes per second.
 const LOW_THROTTLE: u64 = 1000;
 
@@ -216,15 +216,17 @@ fn move_replicas(versions: &Versions) {
     runtime.block_on(result).unwrap();
     run_tool(
         &cli,
-        &format!("seq 1 {MESSAGES} | kafka-console-producer.sh {server} --topic single >/dev/null"),
+        &format!(
+            "seq 1 {MESSAGE_COUNT} | kafka-console-producer.sh {server} --topic single >/dev/null"
+        ),
     );
 
     runtime.block_on(drain_and_refill(&brokers));
     runtime.block_on(interrupt_moves(&brokers));
     let read = format!(
-        "kafka-console-consumer.sh {server} --topic single --from-beginning --max-messages {MESSAGES} | sort -n | uniq | wc -l"
+        "kafka-console-consumer.sh {server} --topic single --from-beginning --max-messages {MESSAGE_COUNT} | sort -n | uniq | wc -l"
     );
-    assert_eq!(run_tool(&cli, &read).trim(), MESSAGES.to_string());
+    assert_eq!(run_tool(&cli, &read).trim(), MESSAGE_COUNT.to_string());
 
     let unregister = runtime.block_on(brokers.with_request("spread", None, async |call| {
         KafkaDriver.plan_unregistration(call, &brokers.view.members[2])

@@ -135,4 +135,11 @@ pub fn telegraf_starts_from_its_archive() {
     );
     let cli = Cli::new();
     let _cluster = deploy_from_archives(&cli, &locked, &["telegraf"], &services);
+
+    // A boolean that reached InfluxDB first would fix the field's type, and the number would be lost.
+    let script = r#"printf '%s\n' '{"value": true}' '{"value": false}' '{"value": 21.5}' | sdtd produce readings
+        query() { sdtd shell influxdb -- -database telegraf -format csv -execute 'select value from readings'; }
+        until query | grep -q 21.5; do sleep 2; done; query | cut -d, -f3"#;
+    let output = run_with_timeout(&mut cli.shell(script), 180).assert_success();
+    assert!(output.stdout.ends_with("value\n21.5\n"), "{output}");
 }

@@ -10,7 +10,7 @@ use crate::support::simulator::{Simulator, with_paused_time};
 
 use super::interruptions::{Checkpoint, set_fault_rules};
 
-const RING: &str = "\
+const RING_INVENTORY: &str = "\
 cluster: careful
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services: { ring: { nodes: 3 } }
@@ -37,11 +37,11 @@ fn catalog_with_rollback() -> Catalog {
 async fn prepare_change(catalog: Catalog) -> Simulator {
     let mut simulator = Simulator::new();
     simulator.catalog = catalog;
-    RING.clone_into(&mut simulator.inventory);
+    RING_INVENTORY.clone_into(&mut simulator.inventory);
     simulator.deploy_fast().await.unwrap();
 
     let changed = format!("nodes: 3, config: {{ {NEW_SETTING}: 77 }}");
-    simulator.inventory = RING.replace("nodes: 3", &changed);
+    simulator.inventory = RING_INVENTORY.replace("nodes: 3", &changed);
     simulator
 }
 

@@ -2,13 +2,13 @@
 //! step runs under the lock.
 
 use sdtd::failure::{CommandFailure, FailureKind};
-use sdtd_host::lock::{LEASE, LockOwner};
+use sdtd_host::lock::{LEASE_SECONDS, LockOwner};
 use sdtd_run::apply::Answer;
 use sdtd_run::prepare::Request;
 
 use crate::support::simulator::{Simulator, with_paused_time};
 
-const RING: &str = "\
+const RING_INVENTORY: &str = "\
 cluster: locked
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services: { ring: { nodes: 3 } }
@@ -16,7 +16,7 @@ services: { ring: { nodes: 3 } }
 
 fn ring_simulator() -> Simulator {
     let mut simulator = Simulator::new();
-    RING.clone_into(&mut simulator.inventory);
+    RING_INVENTORY.clone_into(&mut simulator.inventory);
     simulator
 }
 
@@ -35,7 +35,7 @@ fn nothing_changes_until_the_lock_of_another_run_has_expired() {
         let refused = simulator.deploy().await.err().unwrap();
         assert_eq!(CommandFailure::from(refused).kind, FailureKind::Locked);
 
-        lock_for_another_run(&simulator, LEASE + 1);
+        lock_for_another_run(&simulator, LEASE_SECONDS + 1);
         assert!(simulator.deploy().await.unwrap().report.is_complete());
     });
 }

@@ -18,7 +18,8 @@ cluster: small
 hosts: { pi1: 10.0.0.1, pi2: 10.0.0.2, pi3: 10.0.0.3 }
 services: { zookeeper: { servers: 3 }, kafka: { brokers: 3 } }
 ";
-const DISK_FULL: &str = "title: t\ntarget: { roles: [kafka.broker] }\ndo: disk-full\nseconds: 10\n";
+const DISK_FULL_DRILL: &str =
+    "title: t\ntarget: { roles: [kafka.broker] }\ndo: disk-full\nseconds: 10\n";
 
 /// Creates the context for drills on the simulator's hosts. It can't start a load.
 async fn create_drill_context(simulator: &Simulator) -> DrillContext {
@@ -56,7 +57,7 @@ async fn create_drill_context(simulator: &Simulator) -> DrillContext {
 fn a_disk_drill_fails_if_a_host_is_unreachable() {
     let mut simulator = Simulator::new();
     INVENTORY.clone_into(&mut simulator.inventory);
-    let drill = DrillSpec::parse("disk", "disk.yaml", DISK_FULL).unwrap();
+    let drill = DrillSpec::parse("disk", "disk.yaml", DISK_FULL_DRILL).unwrap();
     with_paused_time(async {
         assert!(simulator.deploy().await.unwrap().report.is_complete());
 

@@ -18,7 +18,7 @@ use crate::support::simulator::with_paused_time;
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Paths that the test services use, and paths that only a user would.
-const PATHS: [&str; 25] = [
+const CANDIDATE_PATHS: [&str; 25] = [
     "/etc/lamp",
     "/etc/lamp/lamp.conf",
     "/etc/lamp/notes.txt",
@@ -47,7 +47,7 @@ const PATHS: [&str; 25] = [
 ];
 
 /// What `/etc/profile` may contain before the first deploy.
-const PROFILES: [&str; 4] = [
+const PROFILE_CONTENTS: [&str; 4] = [
     "export EDITOR=vi\n",
     "# >>> conda initialize >>>\nexport A=1\n# <<< conda initialize <<<\n",
     "# >>> sdtd others (written by sdtd) >>>\nexport B=1\n# <<< sdtd others <<<\nalias l=ls\n",
@@ -67,7 +67,7 @@ impl ForeignFiles {
     fn create_random(rng: &mut fastrand::Rng, state: &mut FakeHostState) -> Self {
         let how_many = [0, 1, 3][rng.usize(..3)];
         for _ in 0..how_many {
-            let place = PATHS[rng.usize(..PATHS.len())];
+            let place = CANDIDATE_PATHS[rng.usize(..CANDIDATE_PATHS.len())];
             let (parent, name) = place.rsplit_once('/').unwrap();
             let taken = state
                 .files
@@ -91,7 +91,7 @@ impl ForeignFiles {
 
         let profile = match rng.usize(..2) {
             0 => String::new(),
-            _ => PROFILES[rng.usize(..PROFILES.len())].to_owned(),
+            _ => PROFILE_CONTENTS[rng.usize(..PROFILE_CONTENTS.len())].to_owned(),
         };
         let mut foreign = Self {
             files: state.files.clone(),

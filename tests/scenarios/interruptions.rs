@@ -16,7 +16,7 @@ use crate::support::simulator::step_observer::FaultRule;
 use crate::support::simulator::with_paused_time;
 
 /// The most common kind of cluster.
-const ZOOKEEPER_KAFKA: &str = "\
+const ZOOKEEPER_INVENTORY: &str = "\
 cluster: usual
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services:
@@ -25,7 +25,7 @@ services:
 ";
 
 /// A cluster that formats its disks with a cluster id that was recorded earlier.
-const KRAFT: &str = "\
+const KRAFT_INVENTORY: &str = "\
 cluster: formatted
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services:
@@ -88,12 +88,12 @@ pub fn set_fault_rules(simulator: &Simulator, rules: Vec<FaultRule>) {
 #[derive(Debug, Clone, Copy)]
 pub struct Sample(pub usize, pub usize);
 
-const ALL: Sample = Sample(1, 0);
+const EVERY_STEP: Sample = Sample(1, 0);
 
 impl Sample {
     pub fn steps(self, of: usize) -> impl Iterator<Item = usize> {
         let full = is_exhaustive();
-        let Self(stride, first) = if full { ALL } else { self };
+        let Self(stride, first) = if full { EVERY_STEP } else { self };
         (first..of).step_by(stride)
     }
 }
@@ -153,7 +153,7 @@ fn interrupt_first_deploy(inventory: &str, fault: Interruption, sample: Sample) 
 /// Interrupts a configuration change that restarts all members of two roles.
 fn interrupt_config_change(fault: Interruption) {
     let mut simulator = Simulator::new();
-    ZOOKEEPER_KAFKA.clone_into(&mut simulator.inventory);
+    ZOOKEEPER_INVENTORY.clone_into(&mut simulator.inventory);
     with_paused_time(async {
         let first = simulator.deploy_fast().await.unwrap();
         assert!(first.report.is_complete());
@@ -163,7 +163,10 @@ fn interrupt_config_change(fault: Interruption) {
         for (old, new) in [server, broker] {
             simulator.inventory = simulator.inventory.replace(old, new);
         }
-        assert_eq!(interrupt_at_steps(&mut simulator, fault, ALL).await, 21);
+        assert_eq!(
+            interrupt_at_steps(&mut simulator, fault, EVERY_STEP).await,
+            21
+        );
     });
 }
 
@@ -171,14 +174,14 @@ fn interrupt_config_change(fault: Interruption) {
 fn interrupt_migration(rolls_back: bool, fault: Interruption, sample: Sample) {
     let mut simulator = Simulator::new();
     let to_kraft = ("brokers: 3", "mode: kraft, brokers: 3");
-    ZOOKEEPER_KAFKA.clone_into(&mut simulator.inventory);
+    ZOOKEEPER_INVENTORY.clone_into(&mut simulator.inventory);
     with_paused_time(async {
         assert!(simulator.deploy_fast().await.unwrap().report.is_complete());
 
         simulator.inventory = simulator.inventory.replace(to_kraft.0, to_kraft.1);
         if rolls_back {
             assert!(simulator.deploy_fast().await.unwrap().report.is_complete());
-            ZOOKEEPER_KAFKA.clone_into(&mut simulator.inventory);
+            ZOOKEEPER_INVENTORY.clone_into(&mut simulator.inventory);
         }
         let steps = interrupt_at_steps(&mut simulator, fault, sample).await;
         assert!(steps > 50, "{steps}");
@@ -251,12 +254,12 @@ fn a_first_deploy_converges_after_the_run_is_killed_at_sampled_steps() {
 
 #[test]
 fn a_first_deploy_of_kafka_converges_after_the_run_is_killed_at_sampled_steps() {
-    interrupt_first_deploy(ZOOKEEPER_KAFKA, Interruption::Killed, Sample(6, 2));
+    interrupt_first_deploy(ZOOKEEPER_INVENTORY, Interruption::Killed, Sample(6, 2));
 }
 
 #[test]
 fn a_first_deploy_that_formats_disks_converges_after_the_run_is_killed_at_sampled_steps() {
-    interrupt_first_deploy(KRAFT, Interruption::Killed, Sample(6, 1));
+    interrupt_first_deploy(KRAFT_INVENTORY, Interruption::Killed, Sample(6, 1));
 }
 
 #[test]
@@ -280,7 +283,7 @@ fn a_change_converges_after_the_run_is_killed_at_any_step() {
 }
 
 /// A static quorum, whose members list each other in their configuration.
-const STATIC_QUORUM: &str = "\
+const STATIC_QUORUM_INVENTORY: &str = "\
 cluster: listed
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3, d: 10.0.0.4, e: 10.0.0.5 }
 services:
@@ -288,13 +291,13 @@ services:
 ";
 
 fn interrupt_ensemble_resize(from: &str, to: &str, fault: Interruption, sample: Sample) {
-    let text = |hosts: &str| STATIC_QUORUM.replace("[a]", hosts);
+    let text = |hosts: &str| STATIC_QUORUM_INVENTORY.replace("[a]", hosts);
     interrupt_resize((text(from), text(to)), fault, sample, 30);
 }
 
 /// Interrupts a change of the number of brokers.
 fn interrupt_broker_resize(from: &str, to: &str, fault: Interruption, sample: Sample) {
-    let text = |n: &str| ZOOKEEPER_KAFKA.replace("brokers: 3", &format!("brokers: {n}"));
+    let text = |n: &str| ZOOKEEPER_INVENTORY.replace("brokers: 3", &format!("brokers: {n}"));
     interrupt_resize((text(from), text(to)), fault, sample, 20);
 }
 
@@ -371,7 +374,7 @@ fn shrinking_converges_after_a_link_is_lost_after_sampled_steps() {
 }
 
 /// A dynamic quorum, whose service maintains the list of voters.
-const DYNAMIC_QUORUM: &str = "\
+const DYNAMIC_QUORUM_INVENTORY: &str = "\
 cluster: voting
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3, d: 10.0.0.4, e: 10.0.0.5 }
 services:
@@ -379,8 +382,9 @@ services:
 ";
 
 fn interrupt_voter_change(from: &str, to: &str, fault: Interruption, sample: Sample) {
-    let text =
-        |hosts: &str| DYNAMIC_QUORUM.replace("controllers: [a]", &format!("controllers: {hosts}"));
+    let text = |hosts: &str| {
+        DYNAMIC_QUORUM_INVENTORY.replace("controllers: [a]", &format!("controllers: {hosts}"))
+    };
     interrupt_resize((text(from), text(to)), fault, sample, 12);
 }
 
@@ -433,7 +437,7 @@ fn voters_are_all_replaced_after_the_run_is_killed_at_sampled_steps() {
 }
 
 /// Brokers of an older version. An upgrade pins their protocol version until it is finalized.
-const OLD_VERSION: &str = "\
+const OLD_VERSION_INVENTORY: &str = "\
 cluster: older
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services:
@@ -458,11 +462,11 @@ fn assert_protocols_compatible(simulator: &Simulator) {
 /// Returns a cluster that is ready to deploy the last of `versions`, or to finalize it.
 fn prepare_upgrade(versions: &[&str], finalize: bool) -> Simulator {
     let mut simulator = Simulator::new();
-    OLD_VERSION.clone_into(&mut simulator.inventory);
+    OLD_VERSION_INVENTORY.clone_into(&mut simulator.inventory);
     with_paused_time(async {
         assert!(simulator.deploy_fast().await.unwrap().report.is_complete());
         for (n, version) in versions.iter().enumerate() {
-            simulator.inventory = OLD_VERSION.replace("2.7.0", version);
+            simulator.inventory = OLD_VERSION_INVENTORY.replace("2.7.0", version);
             if n + 1 < versions.len() || finalize {
                 assert!(simulator.deploy_fast().await.unwrap().report.is_complete());
             }
@@ -520,7 +524,7 @@ fn an_upgrade_that_is_killed_at_sampled_steps_can_be_rolled_back() {
         let steps = simulator.deploy_fast().await.unwrap().done.len();
         for at in Sample(6, 1).steps(steps) {
             before.restore(&simulator);
-            simulator.inventory = OLD_VERSION.replace("2.7.0", "3.9.1");
+            simulator.inventory = OLD_VERSION_INVENTORY.replace("2.7.0", "3.9.1");
             set_fault_rules(
                 &simulator,
                 vec![FaultRule::From(at, StepFaultKind::LostBefore)],
@@ -530,7 +534,7 @@ fn an_upgrade_that_is_killed_at_sampled_steps_can_be_rolled_back() {
             assert_protocols_compatible(&simulator);
 
             set_fault_rules(&simulator, Vec::new());
-            OLD_VERSION.clone_into(&mut simulator.inventory);
+            OLD_VERSION_INVENTORY.clone_into(&mut simulator.inventory);
             let back = simulator.deploy_fast().await.unwrap();
             assert!(back.report.is_complete(), "step {at}: {:?}", back.report);
             assert_protocols_compatible(&simulator);
@@ -548,7 +552,7 @@ fn a_killed_finalization_is_completed_by_the_next_run_and_never_undone() {
         for at in 1..8 {
             before.restore(&simulator);
             simulator.finalize.clone_from(&finalize);
-            simulator.inventory = OLD_VERSION.replace("2.7.0", "3.9.1");
+            simulator.inventory = OLD_VERSION_INVENTORY.replace("2.7.0", "3.9.1");
             set_fault_rules(
                 &simulator,
                 vec![FaultRule::From(at, StepFaultKind::LostBefore)],
@@ -558,11 +562,11 @@ fn a_killed_finalization_is_completed_by_the_next_run_and_never_undone() {
 
             set_fault_rules(&simulator, Vec::new());
             simulator.finalize = None;
-            OLD_VERSION.clone_into(&mut simulator.inventory);
+            OLD_VERSION_INVENTORY.clone_into(&mut simulator.inventory);
             let back = simulator.deploy_fast().await;
             assert!(back.is_err(), "step {at}: the downgrade was accepted");
 
-            simulator.inventory = OLD_VERSION.replace("2.7.0", "3.9.1");
+            simulator.inventory = OLD_VERSION_INVENTORY.replace("2.7.0", "3.9.1");
             let again = simulator.deploy_fast().await.unwrap();
             assert!(again.report.is_complete(), "step {at}: {:?}", again.report);
             let world = simulator.world.lock().unwrap();
@@ -601,19 +605,19 @@ fn interrupt_host_restore(inventory: &str, fault: Interruption, sample: Sample) 
 #[test]
 #[ignore = "slow"]
 fn a_restored_host_converges_after_the_run_is_killed_at_sampled_steps() {
-    interrupt_host_restore(ZOOKEEPER_KAFKA, Interruption::Killed, Sample(3, 0));
-    interrupt_host_restore(KRAFT, Interruption::Killed, Sample(3, 2));
+    interrupt_host_restore(ZOOKEEPER_INVENTORY, Interruption::Killed, Sample(3, 0));
+    interrupt_host_restore(KRAFT_INVENTORY, Interruption::Killed, Sample(3, 2));
 }
 
 #[test]
 fn a_restored_host_converges_after_failures_of_sampled_steps() {
     interrupt_host_restore(
-        ZOOKEEPER_KAFKA,
+        ZOOKEEPER_INVENTORY,
         Interruption::StepFault(StepFaultKind::Fails),
         Sample(6, 0),
     );
     interrupt_host_restore(
-        KRAFT,
+        KRAFT_INVENTORY,
         Interruption::StepFault(StepFaultKind::LostAfter),
         Sample(6, 1),
     );
@@ -623,7 +627,7 @@ fn a_restored_host_converges_after_failures_of_sampled_steps() {
 #[test]
 fn maintenance_converges_after_the_run_is_killed_at_any_step() {
     let mut simulator = Simulator::new();
-    ZOOKEEPER_KAFKA.clone_into(&mut simulator.inventory);
+    ZOOKEEPER_INVENTORY.clone_into(&mut simulator.inventory);
     with_paused_time(async {
         let first = simulator.deploy_fast().await.unwrap();
         assert!(first.report.is_complete());

@@ -3,14 +3,14 @@
 
 use sdtd::report::{JsonReporter, Output, PlainReporter, Reporter, RunLog, SecretMask, Verbosity};
 use sdtd_host::HookResult;
-use sdtd_model::event::{Event, SCHEMA};
+use sdtd_model::event::{Event, SCHEMA_VERSION};
 use sdtd_plan_model::{Step, UnitChange, Wave};
 use sdtd_run::prepare::PreparedPlan;
 
 use crate::support::simulator::Simulator;
 use crate::support::simulator::with_paused_time;
 
-const RING: &str = "\
+const RING_INVENTORY: &str = "\
 cluster: guarded
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services: { ring: { nodes: 3 }, vault: { shards: [a], doors: 0 } }
@@ -18,7 +18,8 @@ services: { ring: { nodes: 3 }, vault: { shards: [a], doors: 0 } }
 
 /// Deploys a ring, and returns the plan of a change that needs a rolling restart.
 async fn plan_rolling_restart(simulator: &mut Simulator) -> PreparedPlan {
-    RING.replace(", doors: 0", ", doors: 1")
+    RING_INVENTORY
+        .replace(", doors: 0", ", doors: 1")
         .clone_into(&mut simulator.inventory);
     assert!(simulator.deploy().await.unwrap().report.is_complete());
 
@@ -123,7 +124,7 @@ fn a_roll_that_waits_for_another_roll_does_not_block_it() {
 #[test]
 fn a_password_that_a_host_echoes_is_masked_by_every_reporter() {
     let mut simulator = Simulator::new();
-    RING.clone_into(&mut simulator.inventory);
+    RING_INVENTORY.clone_into(&mut simulator.inventory);
     simulator.inventory = simulator.inventory.replace("doors: 0", "doors: 1");
     simulator.world.lock().unwrap().hooks = Some(std::sync::Arc::new(|_, _, _| HookResult {
         code: Some(1),
@@ -159,7 +160,7 @@ fn a_password_that_a_host_echoes_is_masked_by_every_reporter() {
     };
     for kind in [started].into_iter().chain(simulator.events) {
         let event = Event {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             at_ms: 0,
             kind,
         };

@@ -20,7 +20,7 @@ use crate::support::golden::project_path;
 use crate::support::plans;
 
 /// Fragments that mutations insert.
-const PIECES: &[&str] = &[
+const MUTATION_FRAGMENTS: &[&str] = &[
     ":",
     ": ",
     "{",
@@ -97,7 +97,7 @@ fn mutated(texts: &[String]) -> impl Strategy<Value = String> {
                 }
                 2 => chars.truncate(from),
                 3 => chars[from..to].reverse(),
-                _ => _ = chars.splice(from..from, choice.get(PIECES).chars()),
+                _ => _ = chars.splice(from..from, choice.get(MUTATION_FRAGMENTS).chars()),
             }
         }
         chars.into_iter().collect()

@@ -14,7 +14,7 @@ use crate::support::simulator::Simulator;
 use crate::support::simulator::operator::SimulatedOperator;
 use crate::support::simulator::with_paused_time;
 
-const RING: &str = "\
+const RING_INVENTORY: &str = "\
 cluster: read
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services: { ring: { nodes: 3 } }
@@ -22,7 +22,7 @@ services: { ring: { nodes: 3 } }
 
 fn ring_simulator() -> Simulator {
     let mut simulator = Simulator::new();
-    RING.clone_into(&mut simulator.inventory);
+    RING_INVENTORY.clone_into(&mut simulator.inventory);
     simulator
 }
 
@@ -140,7 +140,7 @@ fn an_outdated_plan_that_cannot_be_replanned_is_refused() {
 #[test]
 fn a_saved_plan_is_outdated_once_a_job_has_ended() {
     let (catalog, facts) = (catalog(), BTreeMap::new());
-    let cluster = cluster(RING, &catalog);
+    let cluster = cluster(RING_INVENTORY, &catalog);
     let engine: ServiceName = "ring".parse().unwrap();
     let name: JobName = "count".parse().unwrap();
     let definition = serde_json::json!({ "kind": "sql", "sha256": "", "args": [], "parallelism": 1, "config": {} });

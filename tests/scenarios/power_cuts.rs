@@ -10,14 +10,14 @@ use crate::support::simulator::{Simulator, with_paused_time};
 
 use super::interruptions::{Checkpoint, Sample, set_fault_rules};
 
-const ZOOKEEPER_KAFKA: &str = "\
+const ZOOKEEPER_INVENTORY: &str = "\
 cluster: usual
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services:
   zookeeper: { servers: 3 }
   kafka: { brokers: 3 }
 ";
-const KRAFT: &str = "\
+const KRAFT_INVENTORY: &str = "\
 cluster: usual
 hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services:
@@ -134,15 +134,15 @@ async fn cut_at_steps(simulator: &mut Simulator, sample: Sample) {
 #[test]
 fn a_first_deploy_converges_after_a_power_cut_at_sampled_steps() {
     with_paused_time(async {
-        cut_at_steps(&mut simulate(ZOOKEEPER_KAFKA), Sample(7, 0)).await;
-        cut_at_steps(&mut simulate(KRAFT), Sample(7, 3)).await;
+        cut_at_steps(&mut simulate(ZOOKEEPER_INVENTORY), Sample(7, 0)).await;
+        cut_at_steps(&mut simulate(KRAFT_INVENTORY), Sample(7, 3)).await;
     });
 }
 
 #[test]
 fn a_change_converges_after_a_power_cut_at_any_step() {
     with_paused_time(async {
-        let mut simulator = simulate(ZOOKEEPER_KAFKA);
+        let mut simulator = simulate(ZOOKEEPER_INVENTORY);
         deploy(&mut simulator, "the first deploy").await;
         let changed = "brokers: 3, config: { num.partitions: 6 }";
         simulator.inventory = simulator.inventory.replace("brokers: 3", changed);
@@ -166,7 +166,7 @@ fn any_damaged_file_is_reported_and_repaired() {
         |text| "\0".repeat(text.len()),
     ];
     with_paused_time(async {
-        let mut simulator = simulate(ZOOKEEPER_KAFKA);
+        let mut simulator = simulate(ZOOKEEPER_INVENTORY);
         deploy(&mut simulator, "the first deploy").await;
         assert_eq!(report_damaged_files(&simulator).await, "");
         let (deployed, expected) = (Checkpoint::of(&simulator), list_files(&simulator));
@@ -214,7 +214,7 @@ fn any_damaged_file_is_reported_and_repaired() {
 #[test]
 fn no_data_are_deleted_while_a_unit_can_not_be_stopped() {
     with_paused_time(async {
-        let mut simulator = simulate(KRAFT);
+        let mut simulator = simulate(KRAFT_INVENTORY);
         deploy(&mut simulator, "the first deploy").await;
         run_lifecycle_command(&mut simulator, &["stop"]).await;
         simulator.edit_host("b", |host| host.has_broken_systemd = true);

@@ -22,7 +22,7 @@ use sdtd_driver::drill::record::{LoadRecordEntry, LoadRecordHeader};
 use super::cli::{Cli, CommandOutput, RunningCommand, path_str};
 
 /// The load's total rate, in messages per second.
-const RATE: &str = "200";
+const MESSAGES_PER_SECOND: &str = "200";
 const PARTITIONS: &str = "6";
 /// How many messages each partition must acknowledge before, during and after the fault.
 const MIN_ACKS: usize = 20;
@@ -105,7 +105,7 @@ impl<'a> Load<'a> {
             "--topic",
             topic,
         ];
-        let rate_args = ["--rate", RATE, "--partitions", PARTITIONS];
+        let rate_args = ["--rate", MESSAGES_PER_SECOND, "--partitions", PARTITIONS];
         let record_args = ["--record", path_str(&record)];
         let mut command = cli.sdtd(&[&args[..], &rate_args, &record_args].concat());
         let running = RunningCommand::start(&mut command);

@@ -72,14 +72,14 @@ pub fn walk_through(cli: &Cli, page: &str, seconds: u64) {
     let blocks = blocks(page);
     assert!(!blocks.is_empty(), "no commands in: {page}");
 
-    const MARK: &str = "=== next block ===";
+    const BLOCK_SEPARATOR: &str = "=== next block ===";
     let commands: Vec<&str> = blocks.iter().map(|b| b.commands.as_str()).collect();
-    let script = commands.join(&format!("echo '{MARK}'\n"));
+    let script = commands.join(&format!("echo '{BLOCK_SEPARATOR}'\n"));
     let output = run_with_timeout(&mut cli.shell(&script), seconds)
         .assert_success()
         .stdout;
 
-    for (block, output) in blocks.iter().zip(output.split(MARK)) {
+    for (block, output) in blocks.iter().zip(output.split(BLOCK_SEPARATOR)) {
         let missing = find_missing_line(output, &block.shown);
         assert_eq!(
             missing, None,

@@ -16,14 +16,14 @@ use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_run::{RunError, Session};
 
-use crate::manifest::{FORMAT, Manifest};
+use crate::manifest::{BACKUP_FORMAT_VERSION, Manifest};
 use crate::script_stream::ScriptStream;
 
 /// The name of the manifest in a backup's folder.
 const MANIFEST_FILE: &str = "manifest.json";
 
 /// The script that enters `$folder`, which it creates unless that would fill the wrong disk.
-const ENTER_FOLDER: &str = include_str!("enter_folder.sh");
+const ENTER_FOLDER_SCRIPT: &str = include_str!("enter_folder.sh");
 
 /// The path of a folder on this machine or on a host, written `DIR` or `HOST:DIR`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -187,7 +187,7 @@ impl BackupFolder {
 
     fn parse_manifest(&self, text: &str) -> Result<Manifest, Problem> {
         let reason = match serde_json::from_str::<Manifest>(text) {
-            Ok(manifest) if manifest.format <= FORMAT => return Ok(manifest),
+            Ok(manifest) if manifest.format <= BACKUP_FORMAT_VERSION => return Ok(manifest),
             Ok(_) => "a later version of sdtd wrote it".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -200,7 +200,7 @@ impl BackupFolder {
     pub(crate) async fn create_partial(&self, name: &str) -> Result<Self, Problem> {
         let partial = self.subfolder(&format!(".{name}.partial"));
         let script = format!(
-            "folder={folder}\n{ENTER_FOLDER}\
+            "folder={folder}\n{ENTER_FOLDER_SCRIPT}\
              for left in .*-????????T??????Z.partial; do\n\
                if [ -d \"$left\" ] && [ -z \"$(find \"$left\" -mtime -2)\" ]; then rm -rf \"$left\"; fi\n\
              done\n\

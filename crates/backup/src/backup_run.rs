@@ -16,7 +16,7 @@ use sdtd_run::{RunError, Session};
 use crate::backup_folder::{BackupFolder, StoredBackup};
 use crate::data_summary::describe_counts;
 use crate::dump_file::StoreFiles;
-use crate::manifest::{BackupGap, FORMAT, Manifest, StoreDump};
+use crate::manifest::{BACKUP_FORMAT_VERSION, BackupGap, Manifest, StoreDump};
 use crate::prepared_restore::PreparedRestore;
 use crate::store::{
     Store, StoreAccess, descriptor_of, emit_step, has_dump_for_each, is_store, select_stores,
@@ -117,7 +117,7 @@ impl<'a> BackupDraft<'a> {
         let (earlier, _) = destination.list_backups().await?;
         let (name, time) = choose_name(session, &earlier).await;
         let manifest = Manifest {
-            format: FORMAT,
+            format: BACKUP_FORMAT_VERSION,
             cluster: session.inventory.name.clone(),
             time,
             only,
@@ -358,7 +358,7 @@ mod tests {
         StoredBackup {
             name: name.to_owned(),
             manifest: Manifest {
-                format: FORMAT,
+                format: BACKUP_FORMAT_VERSION,
                 cluster: "c".parse().unwrap(),
                 time,
                 only: BTreeSet::new(),

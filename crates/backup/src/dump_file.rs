@@ -162,7 +162,7 @@ impl DumpWriter {
 
 /// Reads the uncompressed content of a file of a backup.
 pub(crate) struct DumpReader {
-    /// `None` after the file's end.
+    /// The stream of the file's content; `None` after the file's end.
     stream: Option<ScriptStream>,
     decoder: GzDecoder<Vec<u8>>,
     name: String,

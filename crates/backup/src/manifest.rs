@@ -14,12 +14,12 @@ use crate::data_summary::DataSummary;
 
 /// The version of the format of backups; it grows when an earlier sdtd could not restore them.
 /// Format 1 has no digests, gaps, dumps of single instances, or binary names of headers.
-pub(crate) const FORMAT: u32 = 2;
+pub(crate) const BACKUP_FORMAT_VERSION: u32 = 2;
 
 /// The description of a backup, which is its file `manifest.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The version of the format.
+    /// The version of the manifest's format.
     pub format: u32,
     /// The cluster from which the backup was made.
     pub cluster: ClusterName,
@@ -123,7 +123,7 @@ pub enum DumpContent {
     Hook(DumpFile),
     /// The output of the service's hook on each instance.
     Shards(Vec<DumpFile>),
-    /// The topics by name.
+    /// The dump of each topic, by the topic's name.
     Topics(BTreeMap<String, TopicDump>),
 }
 

@@ -19,7 +19,7 @@ use crate::manifest::{DumpContent, DumpFile};
 use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
 
 /// How many missing hosts, and how many of their tables, a message lists.
-const MAX_NAMED: usize = 20;
+const MAX_LISTED_NAMES: usize = 20;
 
 /// A running service whose backup hook is `sharded`.
 pub(crate) struct ShardedStore<'a> {
@@ -92,7 +92,7 @@ impl ShardedStore<'_> {
         };
 
         let hosts = missing.iter().map(|member| member.id.host.to_string());
-        let hosts = join_first(hosts, MAX_NAMED, " and ");
+        let hosts = join_first(hosts, MAX_LISTED_NAMES, " and ");
         let cause = match sole_copies {
             Some(names) if names.is_empty() => {
                 return Ok(format!(
@@ -100,7 +100,7 @@ impl ShardedStore<'_> {
                 ));
             }
             Some(names) => {
-                let names = join_first(names, MAX_NAMED, ", ");
+                let names = join_first(names, MAX_LISTED_NAMES, ", ");
                 format!("{hosts} gave no data, and has the only copy of a part of {names}")
             }
             None => format!("{hosts} gave no data, and may have the only copy of some"),

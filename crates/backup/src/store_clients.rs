@@ -24,7 +24,7 @@ use crate::store::{has_dump_for_each, is_store};
 
 /// The services and jobs that a restore stops first, and starts at its end.
 pub struct StoreClients {
-    /// The services, in starting order.
+    /// The services that the restore stops, in starting order.
     pub services: Vec<ServiceName>,
     /// The deployed jobs that have not finished.
     pub jobs: Vec<JobName>,

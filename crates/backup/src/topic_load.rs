@@ -33,7 +33,7 @@ use crate::store_results::{ReplaceFailure, compare_data};
 use crate::topic_store::{STAGED_PREFIX, TopicStore};
 
 /// The topic setting with the number of replicas that a write needs.
-const MIN_IN_SYNC: &str = "min.insync.replicas";
+const MIN_ISR_KEY: &str = "min.insync.replicas";
 /// How long no message may arrive before a topic counts as unused.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
@@ -124,7 +124,7 @@ impl TopicStore<'_> {
 
         // While loading, keep only `min.insync.replicas`, plus the settings of rule 1.
         let mut while_loading = definition.clone();
-        while_loading.config.retain(|key, _| key == MIN_IN_SYNC);
+        while_loading.config.retain(|key, _| key == MIN_ISR_KEY);
         while_loading
             .config
             .extend(self.driver.require_topics()?.loading_settings(self.request));
@@ -163,9 +163,9 @@ impl TopicStore<'_> {
         }
         let compared = compare_data("its partitions", &expected, &found);
 
-        // A topic with few replicas is created with `MIN_IN_SYNC`, which the original may lack.
+        // A topic with few replicas is created with `MIN_ISR_KEY`, which the original may lack.
         let temporary = while_loading.config.into_keys();
-        let temporary = temporary.chain([MIN_IN_SYNC.to_owned()]).collect();
+        let temporary = temporary.chain([MIN_ISR_KEY.to_owned()]).collect();
         let temporary = TopicKeys::from([(name.to_owned(), temporary)]);
         self.ensure_topic(name, definition, &temporary).await?;
         compared
@@ -464,9 +464,9 @@ fn fit_definition(
     };
     // With another number of replicas, the saved minimum may never be reached.
     if fitted.replication != saved.replication {
-        fitted.config.remove(MIN_IN_SYNC);
+        fitted.config.remove(MIN_ISR_KEY);
         if fitted.replication <= 2 {
-            fitted.config.insert(MIN_IN_SYNC.to_owned(), "1".to_owned());
+            fitted.config.insert(MIN_ISR_KEY.to_owned(), "1".to_owned());
         }
     }
     if let Some(wanted) = in_inventory {
@@ -490,16 +490,16 @@ mod tests {
                 .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
                 .collect(),
         };
-        let saved = topic(6, 3, &[(MIN_IN_SYNC, "2"), ("retention.ms", "1")]);
+        let saved = topic(6, 3, &[(MIN_ISR_KEY, "2"), ("retention.ms", "1")]);
         assert_eq!(fit_definition(&saved, None, 5), saved);
         assert_eq!(
             fit_definition(&saved, None, 1),
-            topic(6, 1, &[(MIN_IN_SYNC, "1"), ("retention.ms", "1")])
+            topic(6, 1, &[(MIN_ISR_KEY, "1"), ("retention.ms", "1")])
         );
         let wanted = topic(3, 2, &[("retention.ms", "9")]);
         assert_eq!(
             fit_definition(&saved, Some(&wanted), 5),
-            topic(6, 2, &[(MIN_IN_SYNC, "1"), ("retention.ms", "9")])
+            topic(6, 2, &[(MIN_ISR_KEY, "1"), ("retention.ms", "9")])
         );
     }
 }

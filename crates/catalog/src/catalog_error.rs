@@ -8,7 +8,7 @@ pub enum CatalogError {
     /// A file could not be read.
     #[error("{}: {source}", path.display())]
     Read {
-        /// The file or folder.
+        /// The file or directory that could not be read.
         path: PathBuf,
         /// The underlying I/O error.
         source: std::io::Error,
@@ -16,7 +16,7 @@ pub enum CatalogError {
     /// A folder's name is not a valid service name.
     #[error("{}: {source}", path.display())]
     Name {
-        /// The folder.
+        /// The directory whose name is not a valid service name.
         path: PathBuf,
         /// The name's validation error.
         source: sdtd_model::id::InvalidName,

@@ -297,10 +297,10 @@ fn directive_argument(text: String, key: String) -> Result<String, Error> {
 }
 
 fn require_plain(text: String, key: String) -> Result<String, Error> {
-    const SPECIAL: &str = "\"'\\{}#!";
+    const SPECIAL_CHARACTERS: &str = "\"'\\{}#!";
     match text
         .chars()
-        .find(|c| c.is_control() || SPECIAL.contains(*c))
+        .find(|c| c.is_control() || SPECIAL_CHARACTERS.contains(*c))
     {
         Some(c) => Err(value_error(&key, format!("it can't contain {c:?} here"))),
         None => Ok(text),

@@ -27,15 +27,15 @@ use crate::render::{FolderTemplates, RenderError};
 use crate::service_folder::ServiceFolder;
 
 /// The origin that messages name for the files in the binary.
-const EMBEDDED: &str = "embedded";
+const EMBEDDED_ORIGIN: &str = "embedded";
 /// The folder of the templates that all services share, such as that of a systemd unit.
-const SHARED: &str = "_lib";
+const SHARED_FOLDER: &str = "_lib";
 /// The folder of the fault drills, one in each file.
-const DRILLS: &str = "_drills";
+const DRILLS_FOLDER: &str = "_drills";
 /// The template folder from which each app's service folder is generated.
-const APP: &str = "_app";
+const APP_FOLDER: &str = "_app";
 /// The folder inside an app's folder that has a template for each reference, named after it.
-const REFERENCES: &str = "references/";
+const REFERENCES_FOLDER: &str = "references/";
 
 /// All services that sdtd can deploy, with the templates that they share and the fault drills.
 #[derive(Debug, Clone, Default)]
@@ -86,8 +86,10 @@ impl Catalog {
     /// Creates the built-in catalog without parsing any descriptor.
     fn list_embedded() -> Result<Self, CatalogError> {
         let mut catalog = Self::default();
-        let common_folders = read_embedded_folders(|name| [SHARED, APP, DRILLS].contains(&name));
-        catalog.add_folders(common_folders, Path::new(EMBEDDED))?;
+        let common_folders = read_embedded_folders(|name| {
+            [SHARED_FOLDER, APP_FOLDER, DRILLS_FOLDER].contains(&name)
+        });
+        catalog.add_folders(common_folders, Path::new(EMBEDDED_ORIGIN))?;
 
         for name in embedded_service_names()? {
             catalog.services.insert(name, OnceLock::new());
@@ -111,9 +113,9 @@ impl Catalog {
     fn add_folders(&mut self, folders: ServiceFolders, parent: &Path) -> Result<(), CatalogError> {
         for (name, files) in folders {
             match name.as_str() {
-                SHARED => self.add_shared_templates(files.texts),
-                APP => self.app_files.extend(files.texts),
-                DRILLS => self.add_drills(files.texts, parent),
+                SHARED_FOLDER => self.add_shared_templates(files.texts),
+                APP_FOLDER => self.app_files.extend(files.texts),
+                DRILLS_FOLDER => self.add_drills(files.texts, parent),
                 _ => {
                     let dir = parent.join(&name);
                     self.add_service(service_name_of_folder(&dir)?, files, &dir)?;
@@ -138,7 +140,7 @@ impl Catalog {
     fn add_shared_templates(&mut self, texts: BTreeMap<String, String>) {
         let shared = Arc::make_mut(&mut self.shared);
         for (file, text) in texts {
-            shared.insert(format!("{SHARED}/{file}"), text);
+            shared.insert(format!("{SHARED_FOLDER}/{file}"), text);
         }
 
         // Already parsed services still hold the old map, so give them the new one.
@@ -151,7 +153,7 @@ impl Catalog {
     fn add_drills(&mut self, texts: BTreeMap<String, String>, parent: &Path) {
         for (file, text) in texts {
             if let Some(name) = file.strip_suffix(".yaml") {
-                let origin = format!("{}/{DRILLS}/{file}", parent.display());
+                let origin = format!("{}/{DRILLS_FOLDER}/{file}", parent.display());
                 self.drills
                     .insert(name.to_owned(), DrillFile { origin, text });
             }
@@ -163,7 +165,7 @@ impl Catalog {
     fn parse_embedded(&self, name: &ServiceName) -> Option<ServiceFolder> {
         let (folder, files) =
             read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
-        let dir = Path::new(EMBEDDED).join(folder);
+        let dir = Path::new(EMBEDDED_ORIGIN).join(folder);
         let parsed = ServiceFolder::parse(files, &dir, Arc::clone(&self.shared));
 
         // Only a developer who has just edited `templates/` gets here, and needs the reason.
@@ -189,7 +191,7 @@ impl Catalog {
                 texts: self.render_app_folder(name, app)?,
                 ..ServiceFiles::default()
             };
-            self.add_service(name.clone(), files, Path::new(APP))?;
+            self.add_service(name.clone(), files, Path::new(APP_FOLDER))?;
         }
         Ok(())
     }
@@ -202,7 +204,7 @@ impl Catalog {
         let values = minijinja::context! { name => name.as_str(), app => Value::from(Serde(app)) };
         let templates = FolderTemplates::new(self.app_files.clone(), Arc::clone(&self.shared));
         let descriptor = templates
-            .render(APP, "service.yaml.j2", &values)
+            .render(APP_FOLDER, "service.yaml.j2", &values)
             .map_err(|error| CatalogError::Descriptor {
                 place: format!("app `{name}`"),
                 message: error.to_string(),
@@ -224,7 +226,7 @@ impl Catalog {
     fn reference_files(&self) -> BTreeMap<String, String> {
         let templates = self.reference_templates().into_iter();
         templates
-            .map(|(name, template)| (format!("{REFERENCES}{name}"), template.to_owned()))
+            .map(|(name, template)| (format!("{REFERENCES_FOLDER}{name}"), template.to_owned()))
             .collect()
     }
 
@@ -239,7 +241,11 @@ impl Catalog {
             .references
             .get_or_init(|| FolderTemplates::new(self.reference_files(), Arc::clone(&self.shared)));
         let values = minijinja::context! { entry, ..values.clone() };
-        let text = templates.render(service, &format!("{REFERENCES}{service}.{name}"), &values)?;
+        let text = templates.render(
+            service,
+            &format!("{REFERENCES_FOLDER}{service}.{name}"),
+            &values,
+        )?;
         Ok(text.trim().to_owned())
     }
 
@@ -263,7 +269,7 @@ impl Catalog {
     pub fn reference_templates(&self) -> BTreeMap<String, &str> {
         let mut templates = BTreeMap::new();
         for (path, template) in &self.app_files {
-            if let Some(name) = path.strip_prefix(REFERENCES) {
+            if let Some(name) = path.strip_prefix(REFERENCES_FOLDER) {
                 templates.insert(name.to_owned(), template.as_str());
             }
         }
@@ -412,7 +418,7 @@ impl Catalog {
     #[must_use]
     pub fn shared_template(&self, path: &str) -> Option<&str> {
         self.shared
-            .get(&format!("{SHARED}/{path}"))
+            .get(&format!("{SHARED_FOLDER}/{path}"))
             .map(String::as_str)
     }
 
@@ -444,7 +450,9 @@ mod tests {
     fn lazy_and_eager_parsing_give_the_same_catalog() {
         let mut eager = Catalog::default();
         let folders = read_embedded_folders(|_| true);
-        eager.add_folders(folders, Path::new(EMBEDDED)).unwrap();
+        eager
+            .add_folders(folders, Path::new(EMBEDDED_ORIGIN))
+            .unwrap();
 
         let lazy = Catalog::list_embedded().unwrap();
         assert_eq!(lazy.iter().count(), eager.iter().count());
@@ -456,7 +464,7 @@ mod tests {
         let mut catalog = Catalog::list_embedded().unwrap();
         let mut shared = ServiceFiles::default();
         shared.texts.insert("mine.j2".into(), "mine".into());
-        let folders = ServiceFolders::from([(SHARED.to_owned(), shared)]);
+        let folders = ServiceFolders::from([(SHARED_FOLDER.to_owned(), shared)]);
         catalog.add_folders(folders, Path::new("own")).unwrap();
 
         let (_, folder) = catalog.iter().next().unwrap();

@@ -19,11 +19,11 @@ use super::filters;
 pub struct RenderError {
     /// The template, as `<service>/<file>`, `_lib/<file>` or the key of the descriptor.
     pub template: String,
-    /// The line, from 1.
+    /// The template's line at which rendering stopped, counted from 1.
     pub line: usize,
-    /// What is wrong.
+    /// Why the template can't be rendered.
     pub cause: String,
-    /// The text of the line.
+    /// The text of the template's line at which rendering stopped.
     pub source_line: Option<String>,
 }
 

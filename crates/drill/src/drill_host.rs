@@ -252,7 +252,7 @@ mod tests {
     use sdtd_host::{CommandChannel, LocalMachine, ShellHost};
 
     /// A minimal control script: it runs an idle process, and keeps its PID in a file.
-    const CTL: &str = "#!/bin/sh\nd=${0%/*}\np=$(cat \"$d/pid\" 2>/dev/null)\ncase $1 in\n\
+    const CONTROL_SCRIPT: &str = "#!/bin/sh\nd=${0%/*}\np=$(cat \"$d/pid\" 2>/dev/null)\ncase $1 in\n\
         pid) case $(ps -o stat= -p \"$p\") in '' | Z*) exit 1 ;; esac; echo \"$p\" ;;\n\
         start) \"$0\" pid >/dev/null || { setsid sleep 600 </dev/null >/dev/null 2>&1 & echo $! >\"$d/pid\"; } ;;\n\
         stop) kill \"$p\" ;;\nesac\n";
@@ -285,7 +285,7 @@ mod tests {
             for unit in ["one", "two"] {
                 let ctl = host.folder.path().join("units").join(unit).join("ctl");
                 std::fs::create_dir_all(ctl.parent().unwrap()).unwrap();
-                std::fs::write(&ctl, CTL).unwrap();
+                std::fs::write(&ctl, CONTROL_SCRIPT).unwrap();
                 std::fs::set_permissions(&ctl, std::fs::Permissions::from_mode(0o755)).unwrap();
             }
             let drill_host = host.drill_host();

@@ -9,7 +9,7 @@ use tracing::debug;
 use sdtd_driver::drill::LoadVerdict;
 
 /// The file in a cluster's state folder that keeps its drills, one line of JSON for each.
-const FILE: &str = "drills.jsonl";
+const HISTORY_FILE: &str = "drills.jsonl";
 
 /// A moment in a drill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +84,7 @@ impl PastDrill {
     /// lines, and a missing file has none.
     #[must_use]
     pub fn read_all(state_folder: &Path) -> Vec<Self> {
-        let text = std::fs::read_to_string(state_folder.join(FILE))
+        let text = std::fs::read_to_string(state_folder.join(HISTORY_FILE))
             .inspect_err(|error| debug!(%error, "could not read earlier drills"))
             .unwrap_or_default();
 
@@ -107,7 +107,7 @@ impl PastDrill {
         let mut file = std::fs::File::options()
             .create(true)
             .append(true)
-            .open(state_folder.join(FILE))?;
+            .open(state_folder.join(HISTORY_FILE))?;
         file.write_all(line.as_bytes())
     }
 }

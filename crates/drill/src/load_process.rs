@@ -17,7 +17,7 @@ use sdtd_model::event::Problem;
 use super::self_invocation::{SelfInvocation, last_output};
 
 /// Messages per second, over all partitions.
-const RATE: &str = "200";
+const MESSAGES_PER_SECOND: &str = "200";
 const PARTITIONS: &str = "6";
 /// The number of partitions for drills that move replicas.
 const MOVE_PARTITIONS: &str = "12";
@@ -146,7 +146,14 @@ impl LoadProcess {
         kind: LoadTopicKind,
     ) -> Result<Self, Problem> {
         let output_file = record.with_extension("output");
-        let fixed = ["drill", "load", "--rate", RATE, "--partitions"].map(str::to_owned);
+        let fixed = [
+            "drill",
+            "load",
+            "--rate",
+            MESSAGES_PER_SECOND,
+            "--partitions",
+        ]
+        .map(str::to_owned);
         let all = fixed.into_iter().chain(kind.arguments());
         let mut arguments: Vec<std::ffi::OsString> = all.map(Into::into).collect();
         arguments.extend(["--topic".into(), topic.into(), "--record".into()]);

@@ -123,7 +123,7 @@ pub struct TargetObserver<'a> {
     /// Probes the peers without asking the target.
     peer_prober: Prober,
     units: Vec<String>,
-    /// Everything observed so far.
+    /// Everything observed so far about the fault's effect on the target.
     pub observations: FaultObservations,
     /// When the other members reacted.
     pub timeline: Timeline,

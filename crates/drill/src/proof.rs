@@ -12,7 +12,7 @@ use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation};
 /// What was observed around a fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct FaultObservations {
-    /// The processes before the fault.
+    /// The target's processes before the fault.
     pub before: UnitProcesses,
     /// The processes at the last observation.
     pub now: UnitProcesses,
@@ -64,7 +64,7 @@ pub struct KilledMove {
     pub begun: usize,
     /// How many partitions had all replicas in sync after the second run.
     pub done: usize,
-    /// The number of partitions.
+    /// The total number of partitions, with which `begun` and `done` are compared.
     pub of: usize,
     /// The exit code of the second run; `None` if it timed out or was killed.
     pub again: Option<i32>,
@@ -73,7 +73,7 @@ pub struct KilledMove {
 /// The evidence that a fault really happened, and the evidence that is missing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FaultProof {
-    /// What was observed, in sentences.
+    /// The observed evidence of the fault, in sentences.
     pub seen: Vec<String>,
     /// What should have been observed and was not.
     pub missing: Vec<String>,
@@ -299,18 +299,18 @@ fn prove_second_run(proof: &mut FaultProof, again: Option<i32>) {
 mod tests {
     use super::*;
 
-    const A: Option<UnitProcess> = Some(UnitProcess {
+    const OLD_PROCESS: Option<UnitProcess> = Some(UnitProcess {
         pid: 7,
         state: 'S',
         start: 100,
     });
-    const PAUSED: Option<UnitProcess> = Some(UnitProcess {
+    const PAUSED_PROCESS: Option<UnitProcess> = Some(UnitProcess {
         pid: 7,
         state: 'T',
         start: 100,
     });
-    /// Another process that reuses the PID of `A`.
-    const B: Option<UnitProcess> = Some(UnitProcess {
+    /// Another process that reuses the PID of `OLD_PROCESS`.
+    const NEW_PROCESS: Option<UnitProcess> = Some(UnitProcess {
         pid: 7,
         state: 'S',
         start: 900,
@@ -327,7 +327,7 @@ mod tests {
         let one =
             |process: Option<UnitProcess>| UnitProcesses::from([("pump".to_owned(), process)]);
         let mut seen = FaultObservations {
-            before: one(A),
+            before: one(OLD_PROCESS),
             ..FaultObservations::default()
         };
         looks
@@ -342,18 +342,18 @@ mod tests {
 
     #[test]
     fn kill_is_proven_only_by_a_new_process() {
-        assert_eq!(missing("do: kill", &seen(&[None, B])), "");
+        assert_eq!(missing("do: kill", &seen(&[None, NEW_PROCESS])), "");
         assert_eq!(
-            missing("do: kill", &seen(&[A, B])),
+            missing("do: kill", &seen(&[OLD_PROCESS, NEW_PROCESS])),
             "",
             "it came back between two looks"
         );
-        let nothing = missing("do: kill", &seen(&[A, A]));
+        let nothing = missing("do: kill", &seen(&[OLD_PROCESS, OLD_PROCESS]));
         assert!(nothing.starts_with(
             "the fault was not observed: a new process was not observed for pump (7)"
         ));
         assert!(missing("do: kill", &seen(&[])).contains("the fault was not observed"));
-        assert!(missing("do: kill", &seen(&[A, None])).contains("did not come back"));
+        assert!(missing("do: kill", &seen(&[OLD_PROCESS, None])).contains("did not come back"));
         let none = FaultObservations::default();
         assert!(missing("do: kill", &none).contains("it had no process before"));
     }
@@ -361,10 +361,13 @@ mod tests {
     #[test]
     fn pause_is_proven_by_a_stopped_process() {
         let words = "do: pause\nseconds: 10";
-        assert_eq!(missing(words, &seen(&[PAUSED, A])), "");
-        assert!(missing(words, &seen(&[A, A])).contains("a paused process was not observed"));
+        assert_eq!(missing(words, &seen(&[PAUSED_PROCESS, OLD_PROCESS])), "");
+        assert!(
+            missing(words, &seen(&[OLD_PROCESS, OLD_PROCESS]))
+                .contains("a paused process was not observed")
+        );
         let keeps = "do: pause\nseconds: 10\nexpect: { in-sync: keeps }";
-        let mut good = seen(&[PAUSED, A]);
+        let mut good = seen(&[PAUSED_PROCESS, OLD_PROCESS]);
         assert!(missing(keeps, &good).contains("did not report its replicas"));
         good.looks = 5;
         assert_eq!(missing(keeps, &good), "");
@@ -381,7 +384,7 @@ mod tests {
         let state = |was_open, closed| FaultObservations {
             was_open,
             closed,
-            ..seen(&[A])
+            ..seen(&[OLD_PROCESS])
         };
         assert_eq!(missing(words, &state(true, true)), "");
         for (was_open, closed) in [(true, false), (false, true), (false, false)] {
@@ -396,7 +399,7 @@ mod tests {
         let words = "do: disk-full\nseconds: 10";
         let state = |room| FaultObservations {
             room,
-            ..seen(&[A, B])
+            ..seen(&[OLD_PROCESS, NEW_PROCESS])
         };
         assert_eq!(missing(words, &state(Some(0))), "");
         assert!(missing(words, &state(Some(4))).contains("its disk had 4 KiB free"));
@@ -406,7 +409,7 @@ mod tests {
     #[test]
     fn expected_failover_must_be_observed() {
         let words = "do: kill\nexpect: { moves: true }";
-        let mut seen = seen(&[None, B]);
+        let mut seen = seen(&[None, NEW_PROCESS]);
         assert!(missing(words, &seen).contains("no other member took over"));
         seen.moved_to = Some("mill.pump@b".to_owned());
         assert_eq!(missing(words, &seen), "");

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub enum JsonBytes {
     /// Bytes that are UTF-8.
     Text(String),
-    /// Any other bytes.
+    /// Bytes that are not valid UTF-8, encoded as Base64.
     Binary {
         /// The bytes in Base64, with padding.
         base64: String,

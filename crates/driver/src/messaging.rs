@@ -186,9 +186,9 @@ pub enum LogPosition {
     Start,
     /// After the newest message.
     End,
-    /// This offset.
+    /// An absolute offset in the partition.
     Offset(i64),
-    /// This many messages before the end. Above 10,000, offsets are counted instead.
+    /// A number of messages before the partition's end. Above 10,000, offsets are counted instead.
     BeforeEnd(i64),
     /// The first message at or after this time, in milliseconds since 1970.
     Time(i64),
@@ -287,16 +287,16 @@ pub struct QueuedMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BatchCompression {
-    /// No compression.
+    /// Batches are sent uncompressed.
     None,
-    /// LZ4 compression.
+    /// Batches are compressed with LZ4.
     Lz4,
 }
 
 /// The topic, compression and delivery timeout of a producer.
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
-    /// The topic, which must exist.
+    /// The topic to produce to, which must exist.
     pub topic: String,
     /// How batches are compressed.
     pub compression: BatchCompression,
@@ -323,9 +323,9 @@ pub enum PartitionSelection {
 /// The topic and partitions that a consumer reads, where it starts, and when it ends.
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
-    /// The topic, which must exist.
+    /// The topic to consume, which must exist.
     pub topic: String,
-    /// The partitions.
+    /// The partitions that the consumer reads.
     pub partitions: PartitionSelection,
     /// Where the consumer starts in partitions without a committed offset.
     pub from: LogPosition,

@@ -59,7 +59,7 @@ pub struct LoginComparison {
 /// Everything that a client needs to connect and authenticate.
 #[derive(Serialize)]
 pub struct ClientAccess {
-    /// The servers, as `HOST:PORT,HOST:PORT`.
+    /// The servers that the client connects to, as `HOST:PORT,HOST:PORT`.
     pub servers: String,
     /// The name of the login.
     pub login: LoginName,

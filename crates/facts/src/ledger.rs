@@ -33,9 +33,9 @@ pub enum PathClaim {
 /// What sdtd created on a host for one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ledger {
-    /// Files, links and folders.
+    /// The files, links and directories that sdtd claims on the host, by path.
     pub paths: BTreeMap<String, PathClaim>,
-    /// System users.
+    /// The system users that sdtd created on the host.
     pub users: BTreeSet<String>,
     /// Foreign files that contain a marked block of the cluster.
     pub blocks: BTreeSet<String>,
@@ -163,7 +163,7 @@ pub struct NeighborCluster {
     pub prefix: Option<String>,
     /// Everything that sdtd created on the host for that cluster.
     pub ledger: Ledger,
-    /// That cluster's unit names, without a suffix.
+    /// The names of the other cluster's units, without a suffix.
     pub units: BTreeSet<String>,
     /// The ports of that cluster's instances.
     pub ports: BTreeSet<u16>,

@@ -171,9 +171,9 @@ impl HostFacts {
 /// The size and the free space of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpace {
-    /// The size in MiB.
+    /// The file system's total size in MiB.
     pub total_mb: u64,
-    /// The free space in MiB.
+    /// The file system's free space in MiB.
     pub free_mb: u64,
 }
 
@@ -243,7 +243,7 @@ const MIN_STABLE_UPTIME_S: u64 = 60;
 pub struct ListeningPort {
     /// The address to which the socket is bound.
     pub address: String,
-    /// The port.
+    /// The number of the listening TCP port.
     pub port: u16,
     /// The ID of the process, if the login user may see it.
     pub pid: Option<u32>,
@@ -262,11 +262,11 @@ pub const FINALIZED_FORMAT: u32 = 1;
 /// The contents of a host's `record.json`. All records together describe the present cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostRecord {
-    /// Format version ([`RECORD_FORMAT`]).
+    /// The version of the format of `record.json` ([`RECORD_FORMAT`]).
     pub format: u32,
     /// The cluster's name.
     pub cluster: String,
-    /// This host's name in the inventory.
+    /// The inventory's name for the host that stores this record.
     pub host: HostName,
     /// All instances of the cluster with their numbers; the same on every host.
     pub placement: Arc<BTreeMap<InstanceId, Option<u32>>>,

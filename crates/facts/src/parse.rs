@@ -79,7 +79,7 @@ pub fn parse_facts(output: &str) -> Result<HostFacts, FactsError> {
 
 /// The process of `stat` itself. It has just started, so its modification time is the host's
 /// present time.
-const OWN_PROCESS: &str = "/proc/self/";
+const OWN_PROCESS_PATH: &str = "/proc/self/";
 
 /// How the line of `/etc/passwd` ends for a user that `add_user` in `steps.sh` has created.
 const SERVICE_ACCOUNT_END: &str = "::/nonexistent:/usr/sbin/nologin";
@@ -89,7 +89,7 @@ struct StatFields<'a> {
     /// The mode in hexadecimal, with the kind of file in the upper bits.
     mode: &'a str,
     owner: &'a str,
-    /// The size in bytes.
+    /// The file's size in bytes, as `stat` printed it.
     size: &'a str,
     /// `a -> b` for a link.
     shown: &'a str,
@@ -118,7 +118,7 @@ struct ArchitectureFields {
     machine: String,
     /// The word size of the userland: `32` or `64`.
     bits: String,
-    /// Debian's name, such as `arm64`.
+    /// Debian's name for the CPU architecture, such as `arm64`.
     debian: String,
 }
 
@@ -160,7 +160,7 @@ impl FactsReader {
                     debian: debian.to_owned(),
                 };
             }
-            ["path", OWN_PROCESS, _, _, _, time, _] => {
+            ["path", OWN_PROCESS_PATH, _, _, _, time, _] => {
                 self.values.insert("time".to_owned(), time.to_owned());
             }
             ["path", path, mode, owner, size, _, shown] => {

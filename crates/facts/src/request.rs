@@ -27,7 +27,7 @@ pub struct FactsRequest {
     /// Folders whose content is measured, which can take seconds.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub sizes: BTreeSet<String>,
-    /// Users to look for.
+    /// The users whose existence the host is asked about.
     pub users: BTreeSet<String>,
     /// Units to inspect, without a suffix.
     pub units: BTreeSet<String>,

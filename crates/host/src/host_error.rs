@@ -10,7 +10,7 @@ use sdtd_model::id::HostName;
 /// Why a request to a host failed. A script or a step that fails is a result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HostError {
-    /// No connection could be made.
+    /// No connection to the host could be made.
     #[error("unreachable: {0}")]
     Unreachable(String),
     /// The host had not responded after this time, although other hosts had.
@@ -19,7 +19,7 @@ pub enum HostError {
     /// The SSH host key is not in `known_hosts`.
     #[error("the SSH key of {destination} is unknown")]
     HostKeyUnknown {
-        /// The SSH destination.
+        /// The SSH destination whose host key is unknown.
         destination: String,
     },
     /// The SSH host key differs from the one in `known_hosts`.
@@ -27,13 +27,13 @@ pub enum HostError {
         "the SSH key of {destination} has CHANGED: the host was reinstalled, or another machine answers"
     )]
     HostKeyChanged {
-        /// The SSH destination.
+        /// The SSH destination whose host key has changed.
         destination: String,
     },
     /// SSH authentication failed.
     #[error("{destination} refused the login: {said}")]
     Login {
-        /// The SSH destination.
+        /// The SSH destination at which authentication failed.
         destination: String,
         /// The error message of ssh.
         said: String,
@@ -44,13 +44,13 @@ pub enum HostError {
     /// sudo asks for a password, and none was given to it.
     #[error("sudo needs the password of {user}")]
     SudoNeedsPassword {
-        /// The login user.
+        /// The login user from whom sudo wants a password.
         user: String,
     },
     /// sudo refused the password that it was given.
     #[error("sudo did not accept the password of {user}")]
     SudoPasswordWrong {
-        /// The login user.
+        /// The login user whose password sudo refused.
         user: String,
     },
     /// The connection was lost, or a command ended without a response.
@@ -176,7 +176,7 @@ pub fn remedy_for_message(message: &str) -> Option<String> {
 /// Error messages of hosts' tools that a retry alone does not fix, each with its remedy.
 const REMEDIES: [(&str, &str); 9] = [
     (
-        DISK_FULL,
+        DISK_FULL_MESSAGE,
         "free disk space there (`df -h` shows which disk is full)",
     ),
     (
@@ -214,7 +214,7 @@ const REMEDIES: [(&str, &str); 9] = [
 ];
 
 /// The message by which all tools report a full disk.
-pub const DISK_FULL: &str = "No space left on device";
+pub const DISK_FULL_MESSAGE: &str = "No space left on device";
 
 /// Converts a host's error into a problem for the user.
 #[must_use]

@@ -13,12 +13,13 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of bytes that are read as one line.
 const MAX_LINE_BYTES: u64 = 64 << 10;
 /// The line that ends the script's text. The bytes after it are the script's stdin.
-pub(super) const GO: &str = "@sdtd-go";
+pub(super) const SCRIPT_END_MARK: &str = "@sdtd-go";
 
-/// The command that reads a script up to [`GO`] and runs it, with the rest as its input.
+/// The command that reads a script up to [`SCRIPT_END_MARK`] and runs it, with the rest as its
+/// input.
 ///
 /// The script's first argument is `$SSH_CONNECTION`: the client's and server's addresses and ports.
-pub(super) const READER: &str = r#"sh -c 'eval "$(while IFS= read -r l && [ "$l" != @sdtd-go ]; do printf "%s\n" "$l"; done)"' sh "$SSH_CONNECTION""#;
+pub(super) const SCRIPT_READER: &str = r#"sh -c 'eval "$(while IFS= read -r l && [ "$l" != @sdtd-go ]; do printf "%s\n" "$l"; done)"' sh "$SSH_CONNECTION""#;
 
 /// A running script on a host that exchanges lines with sdtd.
 ///

@@ -45,18 +45,20 @@ mod user_shell;
 
 pub use connected_hosts::ConnectedHosts;
 pub use direct_network::DirectNetwork;
-pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_for_message};
+pub use host_error::{
+    DISK_FULL_MESSAGE, HostError, host_problem, host_problems, remedy_for_message,
+};
 pub use in_memory_host::InMemoryHost;
 pub use interactive_script::InteractiveScript;
 pub use local_machine::LocalMachine;
-pub use lock_request::PEER_KEYS;
+pub use lock_request::PEER_KEY_FUNCTIONS;
 pub use log_tail::read_log_function;
 pub use package_upload::PackageUpload;
 pub use persistent_connections::PersistentConnections;
 pub use remote_host::RemoteHost;
 pub use running_command::{BoxedExit, BoxedReader, BoxedWriter, RunningCommand};
 pub use script_log::host_span;
-pub use shell_host::{CommandChannel, PrivilegeMethod, ShellHost, TIMED_OUT, hook_command};
+pub use shell_host::{CommandChannel, EXIT_TIMED_OUT, PrivilegeMethod, ShellHost, hook_command};
 pub use ssh_connection::{SocketPaths, SshConnection, SshOptions};
 pub use step_result::{HookResult, StepResult};
 pub use step_script::{HostStatePaths, steps_script, sync_groups};

@@ -24,14 +24,14 @@ use sdtd_model::id::HostName;
 use sdtd_model::retry::Retry;
 
 pub use super::lock_request::{
-    LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
+    LEASE_SECONDS, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
 };
 
 use super::connected_hosts::ConnectedHosts;
 use super::host_error::{HostError, host_problem};
 use super::step_script::HostStatePaths;
 
-/// The pause between two renewals.
+/// The interval between renewals of the cluster's lock.
 const RENEW_INTERVAL: Duration = Duration::from_secs(20);
 /// The pause after a renewal that did not reach a majority of the hosts.
 const RENEW_RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -180,7 +180,9 @@ pub async fn wait_until_unlocked(
     loop {
         let responses = ask_all_hosts(connected_hosts, state_paths, &request).await;
         let held = responses.iter().find_map(|(host, answer)| match answer {
-            Ok(LockResponse::Held(Some(other), age)) if *age <= LEASE && !other.is_known_dead() => {
+            Ok(LockResponse::Held(Some(other), age))
+                if *age <= LEASE_SECONDS && !other.is_known_dead() =>
+            {
                 Some(lock_held_problem(host, &other.describe(*age)))
             }
             _ => None,

@@ -6,20 +6,20 @@ use sdtd_facts::FOLDER_FUNCTIONS;
 use sdtd_model::format::shell::quote;
 use sdtd_model::unix_time_seconds;
 
-use super::step_script::{HostStatePaths, LEDGER};
+use super::step_script::{HostStatePaths, LEDGER_FUNCTIONS};
 
 /// The seconds after which a lock that was not renewed is free for others.
-pub const LEASE: u64 = 90;
+pub const LEASE_SECONDS: u64 = 90;
 /// The shell functions that add and remove the SSH keys with which hosts reach each other during a
 /// run, in a login user's `authorized_keys`.
-pub const PEER_KEYS: &str = include_str!("keys.sh");
+pub const PEER_KEY_FUNCTIONS: &str = include_str!("keys.sh");
 
 /// The run that owns a lock. Hosts store it as one line of JSON, and compare it as text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockOwner {
-    /// The run's id.
+    /// The ID of the run that owns the lock.
     pub run: String,
-    /// The user.
+    /// The user who started the run that owns the lock.
     pub user: String,
     /// The machine that sdtd runs on.
     pub machine: String,
@@ -93,9 +93,9 @@ pub enum LockRequest {
     Take(LockOwner),
     /// Take the lock, also if it still belongs to an owner that is known to be dead.
     TakeOver {
-        /// The new owner.
+        /// The run that takes over the lock.
         owner: LockOwner,
-        /// The dead owner.
+        /// The lock's previous owner, which is known to be dead.
         dead: LockOwner,
     },
     /// Renew the lock, if this owner still has it.
@@ -121,7 +121,7 @@ impl LockRequest {
 /// A host's response to a [`LockRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockResponse {
-    /// The request was carried out.
+    /// The host carried out the lock request.
     Yes,
     /// The caller does not hold the lock. Contains the holder, if any, and the seconds since the
     /// last renewal.
@@ -143,7 +143,7 @@ pub fn lock_script(state_paths: &HostStatePaths, request: &LockRequest) -> Strin
     };
 
     format!(
-        "lock={}\nowner={}\ndead={}\nlease={LEASE}\n{FOLDER_FUNCTIONS}\n{LEDGER}\n{PEER_KEYS}\n{}\n{}\n",
+        "lock={}\nowner={}\ndead={}\nlease={LEASE_SECONDS}\n{FOLDER_FUNCTIONS}\n{LEDGER_FUNCTIONS}\n{PEER_KEY_FUNCTIONS}\n{}\n{}\n",
         quote(&format!("{}/lock", state_paths.state)),
         quote(&owner_to_json(owner)),
         quote(&owner_to_json(dead)),

@@ -8,10 +8,10 @@ use std::time::Duration;
 use sdtd_model::format::shell::quote;
 use sdtd_plan_model::InstanceView;
 
-use super::step_script::{AS_SERVICE, HostStatePaths};
+use super::step_script::{AS_SERVICE_FUNCTIONS, HostStatePaths};
 
 /// The prefix of the line that separates the two logs. That line has the cutoff time.
-const SINCE: &str = "@sdtd-since ";
+const CUTOFF_PREFIX: &str = "@sdtd-since ";
 
 /// Returns the shell function `read_log FILE OPTION…`, which runs `tail` on a log of an instance.
 ///
@@ -21,7 +21,7 @@ const SINCE: &str = "@sdtd-since ";
 pub fn read_log_function(member: &InstanceView) -> String {
     let user = quote(member.user.as_deref().unwrap_or_default());
     format!(
-        r#"{AS_SERVICE}read_log() {{
+        r#"{AS_SERVICE_FUNCTIONS}read_log() {{
   file=$1; shift
   if [ -L "$file" ] || [ -p "$file" ]; then echo "$file is not a plain file, and was not read"
   elif [ "$(id -u)" = 0 ]; then as_service {user} tail "$@" "$file"
@@ -46,7 +46,8 @@ pub(super) fn log_tail_script(
 
     // The cutoff is computed on the host, because the logs' timestamps come from the host's clock.
     if let Some(seconds) = seconds {
-        script += &format!("date --date='-{seconds} seconds' '+{SINCE}%F %T' 2>/dev/null\n");
+        script +=
+            &format!("date --date='-{seconds} seconds' '+{CUTOFF_PREFIX}%F %T' 2>/dev/null\n");
     }
 
     if state_paths.pidfiles {
@@ -67,7 +68,7 @@ pub(super) fn parse_log_tail(output: Vec<String>) -> Vec<String> {
     let mut lines = Vec::new();
     let mut separator = None;
     for line in output {
-        match line.strip_prefix(SINCE) {
+        match line.strip_prefix(CUTOFF_PREFIX) {
             Some(begin) => separator = Some((begin.to_owned(), lines.len())),
             None => lines.push(line),
         }

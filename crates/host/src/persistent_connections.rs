@@ -19,7 +19,7 @@ use tracing::debug;
 /// The name prefix of the directories that the crate `openssh` creates for connections.
 const FOLDER_PREFIX: &str = ".ssh-connection";
 /// The name of the control socket in a connection's directory.
-const SOCKET: &str = "master";
+const CONTROL_SOCKET: &str = "master";
 /// The age at which a directory without a socket is stale: connecting takes less time than this.
 const LEFTOVER_AGE: Duration = Duration::from_mins(2);
 
@@ -102,7 +102,10 @@ impl PersistentConnections {
                 .file_name()
                 .to_string_lossy()
                 .starts_with(FOLDER_PREFIX);
-            if is_created_by_sdtd && age > LEFTOVER_AGE && !entry.path().join(SOCKET).exists() {
+            if is_created_by_sdtd
+                && age > LEFTOVER_AGE
+                && !entry.path().join(CONTROL_SOCKET).exists()
+            {
                 std::fs::remove_dir_all(entry.path())?;
             }
         }
@@ -221,7 +224,7 @@ mod tests {
         File::open(&old)
             .and_then(|f| f.set_times(times))
             .expect("set");
-        symlink(young.join(SOCKET), kept.0.join("pi1")).expect("a link");
+        symlink(young.join(CONTROL_SOCKET), kept.0.join("pi1")).expect("a link");
         let claim = kept.claim_name("pi1").expect("a file").expect("free");
         assert!(claim.resume_session().await.is_none());
         assert_eq!(

@@ -20,11 +20,11 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio::net::UnixStream;
 
 // The message types and the version of PROTOCOL.mux.
-const HELLO: u32 = 0x0000_0001;
-const VERSION: u32 = 4;
-const STDIO_FORWARD: u32 = 0x1000_0008;
-const OPENED: u32 = 0x8000_0006;
-const FAILED: u32 = 0x8000_0003;
+const MUX_HELLO: u32 = 0x0000_0001;
+const MUX_VERSION: u32 = 4;
+const MUX_STDIO_FORWARD: u32 = 0x1000_0008;
+const MUX_SESSION_OPENED: u32 = 0x8000_0006;
+const MUX_FAILURE: u32 = 0x8000_0003;
 /// The ID of the only request on each control connection.
 const REQUEST_ID: u32 = 0;
 /// The maximum size of a message from the ssh master.
@@ -51,10 +51,10 @@ impl IdleMasterClient {
 
 async fn open_control_socket(master: &Path) -> io::Result<UnixStream> {
     let mut control = UnixStream::connect(master).await?;
-    let hello = [HELLO, VERSION].map(u32::to_be_bytes).concat();
+    let hello = [MUX_HELLO, MUX_VERSION].map(u32::to_be_bytes).concat();
     send_message(&mut control, &hello).await?;
 
-    if message_type(&receive_message(&mut control).await?) != Some(HELLO) {
+    if message_type(&receive_message(&mut control).await?) != Some(MUX_HELLO) {
         return Err(io::Error::other(
             "the ssh master process does not answer as expected",
         ));
@@ -78,7 +78,7 @@ impl PortTunnel {
     pub(super) async fn open(master: &Path, host: &str, port: u16) -> io::Result<Self> {
         let mut control = open_control_socket(master).await?;
         let request = [
-            &STDIO_FORWARD.to_be_bytes()[..],
+            &MUX_STDIO_FORWARD.to_be_bytes()[..],
             &REQUEST_ID.to_be_bytes(),
             &encode_text("")?,
             &encode_text(host)?,
@@ -93,12 +93,12 @@ impl PortTunnel {
 
         let response = receive_message(&mut control).await?;
         match message_type(&response) {
-            Some(OPENED) => Ok(Self {
+            Some(MUX_SESSION_OPENED) => Ok(Self {
                 reads,
                 writes,
                 _control: control,
             }),
-            Some(FAILED) => Err(io::ErrorKind::ConnectionRefused.into()),
+            Some(MUX_FAILURE) => Err(io::ErrorKind::ConnectionRefused.into()),
             other => Err(io::Error::other(format!(
                 "the ssh master process answers {other:x?}"
             ))),

@@ -20,7 +20,7 @@ use sdtd_plan_model::{InstanceView, Step};
 
 use super::direct_network::DirectNetwork;
 use super::host_error::{HostError, connection_lost};
-use super::interactive_script::{GO, InteractiveScript, READER};
+use super::interactive_script::{InteractiveScript, SCRIPT_END_MARK, SCRIPT_READER};
 use super::local_machine::LocalMachine;
 use super::lock_request::{LockRequest, LockResponse, lock_script, parse_response};
 use super::log_tail::{log_tail_script, parse_log_tail};
@@ -29,8 +29,8 @@ use super::running_command::{RunningCommand, last_lines, read_all, read_lines};
 use super::script_log::{ScriptLog, describe_script, describe_steps};
 use super::ssh_connection::SshConnection;
 use super::step_result::{HookResult, StepResult};
-use super::step_script::{AS_SERVICE, HostStatePaths, steps_script};
-use super::sudo::{self, AS_ROOT, SudoPassword};
+use super::step_script::{AS_SERVICE_FUNCTIONS, HostStatePaths, steps_script};
+use super::sudo::{self, AS_ROOT_PREFIX, SudoPassword};
 
 /// The timeout for collecting facts. A small host under load has needed a quarter of this time.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,15 +44,15 @@ const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
 /// The beginning of the line in which a script reports its exit code.
 const EXIT_CODE_PREFIX: &str = "@sdtd-exit ";
 /// The exit code of `timeout` for a command that took too long.
-pub const TIMED_OUT: i32 = 124;
+pub const EXIT_TIMED_OUT: i32 = 124;
 /// The exit code of `timeout` for a failure of its own.
-const TIMEOUT_FAILED: i32 = 125;
+const EXIT_TIMEOUT_FAILED: i32 = 125;
 
 /// How commands reach a host.
 pub enum CommandChannel {
-    /// Over SSH.
+    /// Commands are sent to the host over SSH.
     Ssh(SshConnection),
-    /// As processes of this machine.
+    /// Commands run as processes on the operator's machine.
     Local(LocalMachine),
     /// No commands can run: only the host's ports can be opened, over the network.
     PortsOnly(DirectNetwork),
@@ -63,9 +63,9 @@ pub enum CommandChannel {
 pub enum PrivilegeMethod {
     /// Commands run unprivileged, as the login user.
     No,
-    /// By sudo, without a password.
+    /// Commands run through sudo, which needs no password.
     Sudo,
-    /// By sudo, with this password.
+    /// Commands run through sudo, which is given this password.
     Password(SudoPassword),
 }
 
@@ -81,7 +81,7 @@ pub struct ShellHost {
 
 /// How a command has ended.
 struct CommandEnd {
-    /// `None` if a signal killed it.
+    /// The command's exit code; `None` if a signal killed the command.
     code: Option<i32>,
     stderr: String,
 }
@@ -95,7 +95,7 @@ pub fn hook_command(member: &InstanceView, hook: &str) -> String {
         text.push_str(&format!("export {key}={}\n", quote(value)));
     }
     if let Some(user) = member.user.as_deref().map(quote) {
-        text.push_str(&format!("{AS_SERVICE}as_service {user} "));
+        text.push_str(&format!("{AS_SERVICE_FUNCTIONS}as_service {user} "));
     }
     text + &quote(&format!("{}/{hook}", member.hooks))
 }
@@ -137,18 +137,18 @@ impl ShellHost {
 
     /// Returns how sudo without a password ended, and the name of the login user.
     async fn probe_sudo(&self) -> Result<(CommandEnd, String), HostError> {
-        let log = ScriptLog::start(&self.name, "try sudo", sudo::PROBE.trim_end());
+        let log = ScriptLog::start(&self.name, "try sudo", sudo::PROBE_SCRIPT.trim_end());
         // The last line counts, since a login may print lines of its own first.
         let mut user = String::new();
         let ended = self
-            .run_lines(&log, sudo::PROBE, SUDO_TIMEOUT, &mut |line| {
+            .run_lines(&log, sudo::PROBE_SCRIPT, SUDO_TIMEOUT, &mut |line| {
                 line.clone_into(&mut user)
             })
             .await?;
         log.ended(ended.code, &ended.stderr);
 
         match ended.code {
-            Some(TIMED_OUT) => Err(HostError::TimedOut(SUDO_TIMEOUT)),
+            Some(EXIT_TIMED_OUT) => Err(HostError::TimedOut(SUDO_TIMEOUT)),
             _ if user.is_empty() => Err(self.no_response_error(&ended)),
             _ => Ok((ended, user)),
         }
@@ -372,7 +372,7 @@ impl ShellHost {
         let Ok(code) = code.parse::<i32>() else {
             log.failed(ended.code, &ended.stderr);
             return Err(match ended.code {
-                Some(TIMED_OUT) => HostError::TimedOut(within),
+                Some(EXIT_TIMED_OUT) => HostError::TimedOut(within),
                 _ => self.no_response_error(&ended),
             });
         };
@@ -442,7 +442,7 @@ impl ShellHost {
             })
             .await?;
 
-        if code.is_none() && ended.code != Some(TIMED_OUT) {
+        if code.is_none() && ended.code != Some(EXIT_TIMED_OUT) {
             log.failed(ended.code, &ended.stderr);
             return Err(self.no_response_error(&ended));
         }
@@ -492,8 +492,8 @@ impl ShellHost {
         script: &str,
         within: Duration,
     ) -> Result<RunningCommand, HostError> {
-        let mut process = self.spawn_command(rights, READER, within).await?;
-        let text = format!("{script}\n{GO}\n");
+        let mut process = self.spawn_command(rights, SCRIPT_READER, within).await?;
+        let text = format!("{script}\n{SCRIPT_END_MARK}\n");
         let sent = process.stdin.write_all(text.as_bytes()).await;
         sent.and(process.stdin.flush().await)
             .map_err(connection_lost)?;
@@ -579,7 +579,7 @@ impl ShellHost {
 
         let code = match end.await? {
             // `timeout -k` of the Rust coreutils 0.0.30 exits with 125 instead of 124 on a timeout.
-            Some(TIMEOUT_FAILED) if began.elapsed() >= within => Some(TIMED_OUT),
+            Some(EXIT_TIMEOUT_FAILED) if began.elapsed() >= within => Some(EXIT_TIMED_OUT),
             code => code,
         };
         let stderr = stderr.map_err(connection_lost)?;
@@ -596,7 +596,7 @@ impl ShellHost {
         let limited = format!("timeout -k 10 {} {command}", within.as_secs().max(1));
         let command = match rights {
             PrivilegeMethod::No => limited,
-            PrivilegeMethod::Sudo => format!("{AS_ROOT} {limited}"),
+            PrivilegeMethod::Sudo => format!("{AS_ROOT_PREFIX} {limited}"),
             PrivilegeMethod::Password(password) => password.wrap_command(&limited)?,
         };
 

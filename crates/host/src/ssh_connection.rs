@@ -46,11 +46,11 @@ const RECONNECT_BACKOFF: Duration = Duration::from_secs(30);
 pub struct SshOptions {
     /// Where to connect, as the user would write it for `ssh`.
     pub destination: String,
-    /// The login name.
+    /// The user name for the SSH login.
     pub user: Option<String>,
-    /// The port.
+    /// The port of the host's SSH server.
     pub port: Option<u16>,
-    /// The private key's file.
+    /// The path of the SSH private key.
     pub key: Option<PathBuf>,
     /// An ssh configuration file read instead of the user's own.
     pub config: Option<PathBuf>,

@@ -20,10 +20,11 @@ use sdtd_plan_model::{
 };
 
 /// The shell functions that maintain a host's ledger. They expect sdtd's folder in `$state`.
-pub(super) const LEDGER: &str = concat!(include_str!("sync.sh"), include_str!("ledger.sh"));
+pub(super) const LEDGER_FUNCTIONS: &str =
+    concat!(include_str!("sync.sh"), include_str!("ledger.sh"));
 
 /// The shell functions that run a command as a service.
-pub(super) const AS_SERVICE: &str = include_str!("as_service.sh");
+pub(super) const AS_SERVICE_FUNCTIONS: &str = include_str!("as_service.sh");
 
 /// Where sdtd keeps its own files on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,8 +57,8 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
     };
     let _ = writeln!(text, "units={}", quote(&units));
     text.push_str(FOLDER_FUNCTIONS);
-    text.push_str(AS_SERVICE);
-    text.push_str(LEDGER);
+    text.push_str(AS_SERVICE_FUNCTIONS);
+    text.push_str(LEDGER_FUNCTIONS);
     text.push_str(include_str!("steps.sh"));
 
     let mut calls = String::new();

@@ -18,20 +18,21 @@ use super::host_error::{HostError, connection_lost};
 use super::running_command::RunningCommand;
 
 /// Runs what follows as root: by sudo, unless the login is root's own (then there may be no sudo).
-pub(super) const AS_ROOT: &str = r#"sh -c 'while read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status; [ "$v" = 0 ] && exec "$@"; exec sudo -n -- "$@"' sh"#;
+pub(super) const AS_ROOT_PREFIX: &str = r#"sh -c 'while read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status; [ "$v" = 0 ] && exec "$@"; exec sudo -n -- "$@"' sh"#;
 
-/// Prints the login user's name, and exits with 0 if [`AS_ROOT`] works. With `-k`, a password that
-/// the user has just typed in another session does not count: it would expire during the run.
-pub(super) const PROBE: &str =
+/// Prints the login user's name, and exits with 0 if [`AS_ROOT_PREFIX`] works. With `-k`, a
+/// password that the user has just typed in another session does not count: it would expire during
+/// the run.
+pub(super) const PROBE_SCRIPT: &str =
     "id -un; [ \"$(id -u)\" = 0 ] || LC_ALL=C sudo -k -n -- true </dev/null\n";
 
 /// sudo's prompt, by which its question is recognized in any language.
-const PROMPT: &str = "@sdtd-password";
+const PASSWORD_PROMPT: &str = "@sdtd-password";
 /// The line with which a command says that sudo has started it.
-const STARTED: &str = "@sdtd-root";
+const STARTED_MARK: &str = "@sdtd-root";
 /// Phrases with which sudo reports that the password is right, but the user may not become root.
-const DENIALS: [&str; 3] = ["sudoers", "not allowed", "can't do that"];
-/// The maximum number of bytes that the login shell and sudo may print before [`STARTED`].
+const DENIAL_PHRASES: [&str; 3] = ["sudoers", "not allowed", "can't do that"];
+/// The maximum number of bytes that the login shell and sudo may print before [`STARTED_MARK`].
 const MAX_PREAMBLE_BYTES: usize = 1 << 20;
 
 /// The password of a host's login user. It has no `Debug`, so that nothing prints it by mistake.
@@ -63,10 +64,10 @@ impl SudoPassword {
         }
 
         // sudo removes `SSH_CONNECTION` from the environment, and interactive scripts need it.
-        let script = format!("SSH_CONNECTION=$1; echo {STARTED}; exec {command}");
+        let script = format!("SSH_CONNECTION=$1; echo {STARTED_MARK}; exec {command}");
         let script = quote(&script);
         Ok(format!(
-            "sudo -k -S -p {PROMPT} -- sh -c {script} sh \"$SSH_CONNECTION\""
+            "sudo -k -S -p {PASSWORD_PROMPT} -- sh -c {script} sh \"$SSH_CONNECTION\""
         ))
     }
 
@@ -99,7 +100,7 @@ impl SudoPassword {
             }
 
             let ended_line = output.strip_suffix(b"\n");
-            if ended_line.is_some_and(|line| line.ends_with(STARTED.as_bytes())) {
+            if ended_line.is_some_and(|line| line.ends_with(STARTED_MARK.as_bytes())) {
                 return Ok(RunningCommand {
                     stdin,
                     stdout: Box::pin(stdout),
@@ -108,7 +109,7 @@ impl SudoPassword {
                 });
             }
 
-            if errors.ends_with(PROMPT.as_bytes()) {
+            if errors.ends_with(PASSWORD_PROMPT.as_bytes()) {
                 // sudo only asks again after a wrong password.
                 if has_answered {
                     return Err(self.note_refusal());
@@ -137,7 +138,7 @@ impl SudoPassword {
 
         // sudo may exit after one wrong password, with varying messages. When in doubt, treat the
         // password as wrong, so that it is not tried on other hosts.
-        if has_answered && !DENIALS.iter().any(|words| message.contains(words)) {
+        if has_answered && !DENIAL_PHRASES.iter().any(|words| message.contains(words)) {
             return self.note_refusal();
         }
         HostError::Sudo(message.replace('\n', "; "))
@@ -169,7 +170,7 @@ mod tests {
 
     use super::*;
     use crate::LocalMachine;
-    use crate::interactive_script::{GO, READER};
+    use crate::interactive_script::{SCRIPT_END_MARK, SCRIPT_READER};
 
     /// A fake sudo that prompts for the password, and logs each attempt.
     const ASKING_SUDO: &str = r#"prompt=$4; shift 5; unset SSH_CONNECTION
@@ -189,12 +190,12 @@ mod tests {
         let login = format!(
             "echo a greeting; PATH={}:$PATH; export SSH_CONNECTION='from here'; {}",
             program.parent().unwrap().display(),
-            password.wrap_command(READER)?
+            password.wrap_command(SCRIPT_READER)?
         );
         let process = LocalMachine.spawn_command(&login)?;
         let mut process = password.answer_prompt(process).await?;
 
-        let input = format!("echo \"$1\"; cat\n{GO}\nrest\n");
+        let input = format!("echo \"$1\"; cat\n{SCRIPT_END_MARK}\nrest\n");
         process.stdin.write_all(input.as_bytes()).await.unwrap();
         drop(process.stdin);
         let mut output = String::new();

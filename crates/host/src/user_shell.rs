@@ -15,9 +15,9 @@ use super::host_error::{HostError, connection_lost};
 use super::interactive_script::InteractiveScript;
 use super::running_command::{RunningCommand, read_all};
 use super::shell_host::{PrivilegeMethod, ShellHost};
-use super::step_script::AS_SERVICE;
+use super::step_script::AS_SERVICE_FUNCTIONS;
 
-const FUNCTIONS: &str = include_str!("user_shell.sh");
+const SHELL_FUNCTIONS: &str = include_str!("user_shell.sh");
 /// The timeout of a session. It is practically unlimited, but every command on a host needs one.
 const MAX_LIFETIME: Duration = Duration::from_hours(365 * 24);
 /// How long the host keeps a session without a request or a heartbeat.
@@ -26,9 +26,9 @@ const MAX_SILENCE: Duration = Duration::from_mins(2);
 /// The size of a terminal, in characters.
 #[derive(Debug, Clone, Copy)]
 pub struct WindowSize {
-    /// The number of rows.
+    /// The terminal's height in rows.
     pub rows: u16,
-    /// The number of columns.
+    /// The terminal's width in columns.
     pub columns: u16,
 }
 
@@ -92,20 +92,20 @@ impl ShellHost {
             None => &PrivilegeMethod::No,
         };
 
-        let script = format!("{FUNCTIONS}control_session {}", MAX_SILENCE.as_secs());
+        let script = format!("{SHELL_FUNCTIONS}control_session {}", MAX_SILENCE.as_secs());
         let control = self.start_unlogged_script(rights, &script, MAX_LIFETIME);
         let (control, folder) = skip_to_marker(control.await?, "@sdtd-session ").await?;
         let control = ShellControl(InteractiveScript::new(control));
 
         let window = request.window.map(WindowSize::stty_arguments);
         let arguments = [
-            AS_SERVICE,
+            AS_SERVICE_FUNCTIONS,
             request.user.unwrap_or_default(),
             request.script,
             &window.unwrap_or_default(),
         ];
         let script = format!(
-            "{FUNCTIONS}folder={}\nexport SDTD_DATA={read_only} SDTD_READ_ONLY={read_only}\nrun_session {}",
+            "{SHELL_FUNCTIONS}folder={}\nexport SDTD_DATA={read_only} SDTD_READ_ONLY={read_only}\nrun_session {}",
             quote(&folder),
             arguments.map(quote).join(" "),
             read_only = quote(request.read_only),

@@ -275,7 +275,7 @@ fn read_cluster(
         reader.add_finding(finding);
         return None;
     }
-    reader.known_entries(root, "the inventory", keys::TOP);
+    reader.known_entries(root, "the inventory", keys::TOP_LEVEL);
     if !matches!(root.value, YamlValue::Map(_)) {
         return None;
     }
@@ -347,7 +347,7 @@ fn read_drills_allowed(reader: &mut InventoryReader<'_>, root: &YamlNode) -> boo
         return false;
     };
 
-    if !keys::DRILLS.contains(&text) {
+    if !keys::DRILL_POLICIES.contains(&text) {
         let help =
             "write `allowed` if drills may break this cluster on purpose, otherwise `refused`";
         let cause = format!("`drills` cannot be {}", describe_value(&entry.node));

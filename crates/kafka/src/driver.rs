@@ -14,62 +14,62 @@ use sdtd_driver::{
 pub struct KafkaDriver;
 
 impl ServiceDriver for KafkaDriver {
-    /// See `topics/mod.rs`.
+    /// Lists, compares and deletes Kafka topics; see `topics/mod.rs`.
     fn topics(&self) -> Option<&dyn Topics> {
         Some(self)
     }
 
-    /// See `messaging/mod.rs`.
+    /// Produces and consumes messages, and manages consumer groups; see `messaging/mod.rs`.
     fn messaging(&self) -> Option<&dyn Messaging> {
         Some(self)
     }
 
-    /// See `users/mod.rs`.
+    /// Manages Kafka's users and their permissions; see `users/mod.rs`.
     fn users(&self) -> Option<&dyn Users> {
         Some(self)
     }
 
-    /// See `replicas/reassignment/mod.rs`.
+    /// Plans partition reassignments; see `replicas/reassignment/mod.rs`.
     fn replica_placement(&self) -> Option<&dyn ReplicaPlacement> {
         Some(self)
     }
 
-    /// See `replicas/unclean_election.rs`.
+    /// Elects out-of-sync replicas as leaders; see `replicas/unclean_election.rs`.
     fn unclean_elections(&self) -> Option<&dyn UncleanElections> {
         Some(self)
     }
 
-    /// See `kraft/voters.rs`.
+    /// Finds out which controllers are voters of the quorum; see `kraft/voters.rs`.
     fn voters(&self) -> Option<&dyn Voters> {
         Some(self)
     }
 
-    /// See `dynamic_config/mod.rs`.
+    /// Compares the dynamic configs of running brokers; see `dynamic_config/mod.rs`.
     fn dynamic_configuration(&self) -> Option<&dyn DynamicConfiguration> {
         Some(self)
     }
 
-    /// See `kraft/features.rs`.
+    /// Raises the cluster's feature levels; see `kraft/features.rs`.
     fn feature_upgrade(&self) -> Option<&dyn FeatureUpgrade> {
         Some(self)
     }
 
-    /// See `cluster_id.rs`.
+    /// Reads the cluster ID from a running cluster; see `cluster_id.rs`.
     fn value_discovery(&self) -> Option<&dyn ValueDiscovery> {
         Some(self)
     }
 
-    /// See `replicas/outage.rs`.
+    /// Finds out which partitions a restart makes unavailable; see `replicas/outage.rs`.
     fn restart_impact(&self) -> Option<&dyn RestartImpact> {
         Some(self)
     }
 
-    /// See `client_proxy.rs`.
+    /// Proxies Kafka clients that run on the operator's machine; see `client_proxy.rs`.
     fn client_proxy(&self) -> Option<&dyn ClientProxy> {
         Some(self)
     }
 
-    /// See `drill/load_test.rs`.
+    /// Tests the cluster under load during drills; see `drill/load_test.rs`.
     fn load_test(&self) -> Option<&dyn LoadTest> {
         Some(self)
     }

@@ -13,7 +13,7 @@ use crate::wire::{BrokerEndpoint, BrokerError};
 /// How long to wait until running brokers are registered.
 pub(super) const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The name of the brokers' port for clients.
-pub(super) const CLIENT: &str = "client";
+pub(super) const CLIENT_PORT_NAME: &str = "client";
 /// How many partitions are listed in one line.
 pub(super) const MAX_LISTED_PARTITIONS: usize = 3;
 /// How many partitions are listed in a message about possible data loss.
@@ -35,7 +35,7 @@ pub(super) fn brokers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Ite
 
 /// Whether an instance is a Kafka broker, that is, whether it has a client port.
 pub(super) fn is_broker(member: &InstanceView) -> bool {
-    member.port_for_probes(CLIENT).is_some()
+    member.port_for_probes(CLIENT_PORT_NAME).is_some()
 }
 
 /// Creates a client that has only the request's broker as a bootstrap server.
@@ -56,7 +56,7 @@ pub(super) fn client_of_brokers<'a>(
 
 /// Returns a broker's client endpoint; `None` if the instance is no broker.
 pub(super) fn client_endpoint(member: &InstanceView) -> Option<BrokerEndpoint> {
-    let port = member.port_for_probes(CLIENT)?;
+    let port = member.port_for_probes(CLIENT_PORT_NAME)?;
     Some(BrokerEndpoint::new(&member.address, port))
 }
 

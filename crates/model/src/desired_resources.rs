@@ -18,7 +18,7 @@ pub const FEW_REPLICAS_KEY: &str = "(few replicas)";
 /// The number of partitions and replicas that a topic should have, and its settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredTopic {
-    /// The number of partitions.
+    /// The number of partitions that the topic should have.
     pub partitions: i32,
     /// The number of replicas of each partition.
     pub replication: i16,
@@ -41,7 +41,7 @@ pub struct DesiredConnector {
 pub struct ChartSpec {
     /// The chart's title; empty for an ad hoc chart that was created on a dashboard page.
     pub title: String,
-    /// The topic.
+    /// The topic whose messages are charted.
     pub topic: String,
     /// The field with the number. Dots separate nested fields.
     pub value: String,
@@ -114,7 +114,7 @@ pub struct JobDefinition {
     pub args: Vec<String>,
     /// The number of the job's tasks that run concurrently.
     pub parallelism: u16,
-    /// Upstream keys for this job.
+    /// The upstream software's config keys and values for this job.
     pub config: BTreeMap<String, String>,
 }
 

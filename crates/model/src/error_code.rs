@@ -92,7 +92,7 @@ pub const AREAS: &[(&str, &str)] = &[
     ("DRILL", "Fault drills"),
 ];
 
-/// Texts of removed codes.
+/// The error codes that were removed, as text.
 pub const RETIRED: &[&str] = &[];
 
 error_codes! {

@@ -9,16 +9,16 @@ use crate::error_code::{ErrorCode, deserialize_known_code};
 use crate::id::{HostName, InstanceId, ServiceName};
 
 /// The version of the event format. Increment it when a field changes its meaning.
-pub const SCHEMA: u32 = 1;
+pub const SCHEMA_VERSION: u32 = 1;
 
 /// An event of a run, with the time since the run began.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Format version ([`SCHEMA`]).
+    /// The version of the event format ([`SCHEMA_VERSION`]).
     pub v: u32,
     /// Milliseconds since the run began.
     pub at_ms: u64,
-    /// What happened.
+    /// The kind of event, with its data.
     #[serde(flatten)]
     pub kind: EventKind,
 }
@@ -35,9 +35,9 @@ pub enum EventKind {
         cluster: String,
         /// The run's id, sortable by time.
         run: String,
-        /// Unix time in seconds.
+        /// When the run began, as Unix time in seconds.
         time: u64,
-        /// The program's version.
+        /// The version of sdtd that performs the run.
         version: String,
     },
     /// A phase of the run begins: `facts`, `packages`, `plan`, `apply`, `verify`, `bundle`.
@@ -47,32 +47,32 @@ pub enum EventKind {
     },
     /// A host's facts were collected.
     HostFacts {
-        /// The host.
+        /// The host whose facts were collected.
         host: HostName,
         /// A one-line summary for users: operating system, architecture, memory.
         summary: String,
     },
     /// A host could not be reached, or refused access.
     HostFailed {
-        /// The host.
+        /// The host that was unreachable or refused access.
         host: HostName,
-        /// The cause of the failure.
+        /// Why the host could not be accessed.
         error: Problem,
     },
     /// A package is being fetched or assembled on this machine.
     Package {
-        /// Name and version.
+        /// The package's name and version.
         package: String,
         /// What is happening, such as `assembling with mvn`.
         doing: String,
-        /// Bytes done.
+        /// How many bytes of the package are done so far.
         done: u64,
         /// The total number of bytes, if known.
         total: Option<u64>,
     },
     /// A package is ready on this machine.
     PackageReady {
-        /// Name and version.
+        /// The package's name and version.
         package: String,
         /// A description of the package's source.
         origin: String,
@@ -109,7 +109,7 @@ pub enum EventKind {
     BatchStarted {
         /// The wave's title.
         wave: String,
-        /// The host.
+        /// The host on which the batch runs.
         host: HostName,
         /// The number of steps in the batch.
         steps: usize,
@@ -118,9 +118,9 @@ pub enum EventKind {
     StepFinished {
         /// The wave's title.
         wave: String,
-        /// The host.
+        /// The host on which the step ran.
         host: HostName,
-        /// The step as one line.
+        /// A one-line description of the step.
         step: String,
         /// The step's outcome.
         outcome: Outcome,
@@ -129,13 +129,13 @@ pub enum EventKind {
     },
     /// The progress of an upload to a host; may be dropped when the reader is slow.
     Transfer {
-        /// The host.
+        /// The host that receives the upload.
         host: HostName,
         /// A description of what is uploaded.
         what: String,
-        /// Bytes sent.
+        /// The number of bytes uploaded so far.
         done: u64,
-        /// The total number of bytes.
+        /// The upload's total size in bytes.
         total: u64,
         /// The host that relays the upload; `None` if this machine sends it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -145,7 +145,7 @@ pub enum EventKind {
     BackupProgress {
         /// The store's service.
         service: String,
-        /// Compressed bytes so far.
+        /// The compressed bytes of the store's files that were written or read so far.
         done: u64,
     },
     /// The run is waiting for a gate or a readiness check; repeated while the wait lasts.
@@ -161,7 +161,7 @@ pub enum EventKind {
     Checked {
         /// The subject of the check: an instance, a host or a service.
         who: String,
-        /// What was checked.
+        /// A description of what the check tested.
         what: String,
         /// The check's outcome.
         outcome: Outcome,
@@ -177,7 +177,7 @@ pub enum EventKind {
         code: Option<ErrorCode>,
         /// The warning's message.
         text: String,
-        /// What to do.
+        /// Advice on what to do about the warning.
         help: Option<String>,
     },
     /// A line of information.
@@ -205,7 +205,7 @@ impl EventKind {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "kebab-case")]
 pub enum Outcome {
-    /// Something was changed.
+    /// The step, batch or wave changed something.
     Changed,
     /// The desired state already held, so nothing was changed.
     Ok {
@@ -249,12 +249,12 @@ pub struct Problem {
         skip_serializing_if = "Option::is_none"
     )]
     pub code: Option<ErrorCode>,
-    /// The cause in one line.
+    /// The problem's cause, in one line.
     pub cause: String,
     /// The last lines of a log, or a command's error output.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log: Vec<String>,
-    /// What to do next.
+    /// Advice on what the user can do about the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
 }
@@ -331,7 +331,7 @@ pub struct RunSummary {
 /// An address at which programs or people reach a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientAddress {
-    /// The service.
+    /// The service that is reached at this address.
     pub service: ServiceName,
     /// The name by which clients know the address, such as `bootstrap`.
     pub name: String,
@@ -345,9 +345,9 @@ pub struct ClientAddress {
 /// How many steps changed something on a host, and what failed there.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HostSummary {
-    /// The host.
+    /// The host whose steps are summarized.
     pub host: HostName,
-    /// Steps that changed something.
+    /// The number of steps that changed something on the host.
     pub changed: usize,
     /// The problems that occurred on the host.
     pub failed: Vec<Problem>,
@@ -362,7 +362,7 @@ pub struct InstanceSummary {
     pub address: String,
     /// The instance's role, such as `leader`; its health if it has no role or is not healthy.
     pub state: String,
-    /// The version that runs.
+    /// The service version that the instance runs.
     pub version: String,
 }
 

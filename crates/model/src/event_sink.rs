@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::event::{Event, EventKind, Problem, SCHEMA};
+use crate::event::{Event, EventKind, Problem, SCHEMA_VERSION};
 
 /// The number of unread events above which progress events are dropped.
 const MAX_UNREAD_EVENTS: usize = 256;
@@ -59,7 +59,7 @@ impl EventSink {
         }
 
         let event = Event {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             at_ms: u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX),
             kind,
         };

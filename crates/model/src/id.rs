@@ -107,7 +107,7 @@ name_type! {
 /// It is written `service.role@host`, or `service.role.2@host` for the second of a role on a host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId {
-    /// The service.
+    /// The service that the instance belongs to.
     pub service: ServiceName,
     /// The instance's role.
     pub role: RoleName,

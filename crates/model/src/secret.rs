@@ -11,7 +11,7 @@ use regex_lite::Regex;
 use crate::format::{properties, xml};
 
 /// The text that replaces a secret.
-pub const DOTS: &str = "••••";
+pub const SECRET_MASK: &str = "••••";
 
 /// A pattern for the words that mark a setting's name as secret. The last alternatives are the
 /// query parameters in which web APIs accept their key.
@@ -74,7 +74,7 @@ pub fn mask_line(line: &str) -> String {
     // XML comes first: a `=` or `:` in its value does not end a key.
     let line = mask_groups(&XML_PROPERTY, line);
     if let Some(at) = find_secret_value(&line) {
-        return format!("{}{DOTS}", &line[..at]);
+        return format!("{}{SECRET_MASK}", &line[..at]);
     }
 
     let line = mask_groups(&QUOTED, &line);
@@ -88,7 +88,7 @@ fn mask_groups(pattern: &Regex, line: &str) -> String {
     for found in pattern.captures_iter(line) {
         for group in found.iter().skip(1).flatten() {
             out.push_str(&line[done..group.start()]);
-            out.push_str(DOTS);
+            out.push_str(SECRET_MASK);
             done = group.end();
         }
     }
@@ -110,16 +110,16 @@ pub fn mask_all(text: &str) -> String {
     for line in text.split('\n') {
         is_in_key |= line.contains("-----BEGIN") && line.contains("PRIVATE KEY");
         if is_in_key {
-            masked.push(DOTS.to_owned());
+            masked.push(SECRET_MASK.to_owned());
             is_in_key = !line.contains("-----END");
             continue;
         }
 
         let line = mask_line(line);
-        let line = SECRET_ASSIGNMENT.replace_all(&line, format!("${{1}}{DOTS}"));
+        let line = SECRET_ASSIGNMENT.replace_all(&line, format!("${{1}}{SECRET_MASK}"));
         masked.push(
             URL_USERINFO
-                .replace_all(&line, format!("://{DOTS}@"))
+                .replace_all(&line, format!("://{SECRET_MASK}@"))
                 .into_owned(),
         );
     }
@@ -187,7 +187,7 @@ fn is_searchable_secret(value: &str) -> bool {
         "true" | "false" | "none" | "null"
     );
     let is_small = value.len() < 6 && value.chars().all(|c| c.is_ascii_digit());
-    !is_keyword && !is_small && !value.contains(DOTS)
+    !is_keyword && !is_small && !value.contains(SECRET_MASK)
 }
 
 #[cfg(test)]

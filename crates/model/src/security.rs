@@ -76,7 +76,7 @@ pub struct AuthorityCertificate {
 /// The phase with which all instances run, and the authorities that they trust.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecurityState {
-    /// The phase.
+    /// The security phase with which all instances run.
     pub phase: SecurityPhase,
     /// The trusted authorities, oldest first: none in the phase `plain`, two while one replaces the
     /// other.
@@ -184,7 +184,7 @@ pub struct LoginPermissions {
 /// Where the operator keeps a cluster's secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SecretsSource {
-    /// In a private file.
+    /// The secrets are kept in a private file at this path.
     File(PathBuf),
     /// In an external store, accessed by shell commands.
     Command {

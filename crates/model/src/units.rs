@@ -26,9 +26,9 @@ const GIB: u64 = 1 << 30;
 /// What `K`, `M` and `G` mean, with or without a `B`. `KiB`, `MiB` and `GiB` are always binary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SizeBase {
-    /// Powers of 1024.
+    /// The size suffixes are powers of 1024.
     Binary,
-    /// Powers of 1000.
+    /// The size suffixes are powers of 1000.
     Decimal,
 }
 
@@ -209,7 +209,7 @@ impl Seconds {
     /// The `format` of such a value in a JSON schema.
     pub const FORMAT: &str = "seconds";
 
-    /// Writes the bare number.
+    /// Serializes a duration as a number of seconds, without a unit.
     pub fn serialize<S: Serializer>(seconds: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         seconds.serialize(serializer)
     }
@@ -246,7 +246,7 @@ impl Mebibytes {
     /// The `format` of such a value in a JSON schema.
     pub const FORMAT: &str = "mebibytes";
 
-    /// Writes the bare number.
+    /// Serializes a size as a number of MiB, without a unit.
     pub fn serialize<S: Serializer>(mebibytes: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         mebibytes.serialize(serializer)
     }

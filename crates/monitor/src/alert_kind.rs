@@ -74,16 +74,16 @@ pub enum AlertKind {
 /// `{value}`.
 #[derive(Debug, Clone, Copy)]
 pub struct AlertDefinition {
-    /// What is wrong.
+    /// The template of the sentence that says what is wrong.
     pub sentence: &'static str,
-    /// What to do next.
+    /// The template of the advice on what to do about the alert.
     pub help: &'static str,
     /// The seconds for which the condition must hold before a notification is sent.
     pub delay_s: u64,
 }
 
 impl AlertKind {
-    /// All kinds, causes first.
+    /// All kinds of alerts, with causes before their effects.
     pub const ALL: [Self; 25] = [
         Self::HostDown,
         Self::HostRefuses,

@@ -164,7 +164,7 @@ impl From<PowerCut> for Alert {
 /// A notification that an alert has fired or is resolved.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlertChange {
-    /// The alert.
+    /// The alert that has fired or is resolved.
     pub alert: Alert,
     /// Whether the alert is resolved.
     pub is_over: bool,

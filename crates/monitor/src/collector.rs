@@ -163,7 +163,7 @@ impl InstanceSnapshot {
 /// The samples of one host and of its instances, and which of them do not respond.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostReport {
-    /// The host.
+    /// The snapshot of the host itself, with its resource usage.
     pub host: HostSnapshot,
     /// The instances on the host.
     pub instances: Vec<InstanceSnapshot>,

@@ -37,7 +37,7 @@ const SCRIPT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// How the processes of a host's instances are found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProcessTracking {
-    /// By systemd units.
+    /// An instance's processes are found through its systemd unit.
     Systemd,
     /// By PID files, as a local host does.
     PidFiles,

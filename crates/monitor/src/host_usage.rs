@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_host::lock::LEASE;
+use sdtd_host::lock::LEASE_SECONDS;
 
 use crate::board::BoardSigns;
 use crate::host_counters::{DiskCounters, HostCounters};
@@ -18,7 +18,7 @@ pub struct HostUsage {
     pub cores: f64,
     /// The memory that is not available to new programs.
     pub memory_used_bytes: u64,
-    /// All memory.
+    /// The host's total memory in bytes.
     pub memory_total_bytes: u64,
     /// The fraction of time in which the busiest data disk had requests.
     pub disk_busy: f64,
@@ -44,7 +44,7 @@ pub struct HostUsage {
     /// Whether a run of sdtd holds the cluster's lock on this host.
     #[serde(default)]
     pub is_locked: bool,
-    /// The processes of each unit.
+    /// The resource usage of each unit's processes, by unit name.
     #[serde(skip)]
     pub units: BTreeMap<String, ProcessUsage>,
 }
@@ -53,7 +53,7 @@ pub struct HostUsage {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProcessState {
-    /// The processes are running.
+    /// The instance's processes are running.
     Running,
     /// At least one process is stopped, as by SIGSTOP.
     Frozen,
@@ -85,7 +85,9 @@ impl HostUsage {
             memory_total_bytes: after.memory_total as u64,
             disk_free_bytes: after.disk_free.map(|bytes| bytes as u64),
             disk_size_bytes: after.disk_size as u64,
-            is_locked: after.lock_age.is_some_and(|age| age <= LEASE as f64),
+            is_locked: after
+                .lock_age
+                .is_some_and(|age| age <= LEASE_SECONDS as f64),
             temperature_c: after.temperature_c,
             board: after.board,
             ..Self::default()

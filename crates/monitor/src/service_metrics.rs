@@ -13,7 +13,7 @@ use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};
 
 /// The metrics in one response of a probe, by name.
 pub(crate) struct MetricsSample {
-    /// The gauges and counters.
+    /// The values of the gauges and counters, by metric name.
     values: IndexMap<String, f64>,
     /// The metrics that the `export` pattern matched.
     exported: IndexMap<String, f64>,

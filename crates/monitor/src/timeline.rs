@@ -106,7 +106,7 @@ pub enum TransitionKind {
 }
 
 impl TransitionKind {
-    /// All kinds.
+    /// All kinds of instance transitions.
     pub const ALL: [Self; 5] = [
         Self::Started,
         Self::Stopped,
@@ -134,9 +134,9 @@ impl TransitionKind {
 pub struct InstanceTransition {
     /// The Unix time at which the transition was observed.
     pub time: u64,
-    /// What happened.
+    /// How the instance's state or role changed.
     pub kind: TransitionKind,
-    /// The instance.
+    /// The instance whose state or role changed.
     pub instance: InstanceId,
     /// The instance's last known role.
     pub role: String,
@@ -145,7 +145,7 @@ pub struct InstanceTransition {
 /// Ring buffers of chart points and of the transitions of instances.
 #[derive(Debug, Default)]
 pub struct ClusterTimeline {
-    /// The points, the oldest first.
+    /// The timeline's chart points, the oldest first.
     pub points: VecDeque<ChartPoint>,
     /// The new messages per second of each topic at the times of the last points, the oldest first.
     topic_rates: BTreeMap<String, VecDeque<Option<f32>>>,

@@ -79,7 +79,7 @@ pub struct GroupSnapshot {
 /// The position and lag of a consumer group in one partition.
 #[derive(Debug, Clone, Serialize)]
 pub struct GroupPartition {
-    /// The partition.
+    /// The topic and index of the partition that the group consumes.
     #[serde(flatten)]
     pub id: TopicPartition,
     /// The group's offset; `None` if it has committed none.

@@ -24,7 +24,7 @@ use super::{
 };
 
 /// The manifest's file name. A folder with such a file is an unpacked bundle.
-pub(crate) const MANIFEST: &str = "sdtd-packages.json";
+pub(crate) const MANIFEST_FILE: &str = "sdtd-packages.json";
 /// The cache subdirectory into which bundle files are unpacked.
 const UNPACKED_DIR: &str = "bundles";
 /// The manifest's format version. Increment it when an older sdtd would misread a new manifest.
@@ -154,7 +154,7 @@ impl BundleManifest {
         packages: &[(PackageRequest, PackageArchive)],
     ) -> Result<archive_writer::ArchiveTree, PackageError> {
         let text = serde_json::to_string_pretty(self).unwrap_or_default() + "\n";
-        let manifest = temp_dir.join(MANIFEST);
+        let manifest = temp_dir.join(MANIFEST_FILE);
         fs::write(&manifest, text).map_err(PackageError::io(&manifest))?;
 
         let mut tree = archive_writer::ArchiveTree::new();
@@ -166,7 +166,7 @@ impl BundleManifest {
                 tree.insert(folder.join(&entry.file), archive.path.clone());
             }
         }
-        tree.insert(folder.join(MANIFEST), manifest);
+        tree.insert(folder.join(MANIFEST_FILE), manifest);
         Ok(tree)
     }
 
@@ -182,7 +182,7 @@ impl BundleManifest {
                 .inspect_err(|error| debug!(?file, %error, "could not read a bundle"))
                 .map_err(|_| wrong(NO_MANIFEST_REASON.to_owned()))?;
             let path = entry.path().map_err(|e| wrong(e.to_string()))?;
-            if path.file_name() == Some(OsStr::new(MANIFEST)) {
+            if path.file_name() == Some(OsStr::new(MANIFEST_FILE)) {
                 let mut text = String::new();
                 let read = entry.take(MAX_MANIFEST_BYTES).read_to_string(&mut text);
                 read.map_err(|e| wrong(format!("is damaged: {e}")))?;
@@ -196,7 +196,8 @@ impl BundleManifest {
     fn parse(text: &str, place: &Path) -> Result<Self, PackageError> {
         let wrong = |why: String| bundle_error(place, why);
         let parsed = serde_json::from_str(text);
-        let parsed: Self = parsed.map_err(|e| wrong(format!("is damaged: {MANIFEST}: {e}")))?;
+        let parsed: Self =
+            parsed.map_err(|e| wrong(format!("is damaged: {MANIFEST_FILE}: {e}")))?;
 
         if parsed.format != FORMAT_VERSION {
             let why = format!(
@@ -206,7 +207,7 @@ impl BundleManifest {
             return Err(wrong(why));
         }
         if parsed.sum != manifest_hash(&parsed.packages) {
-            return Err(wrong(format!("is damaged: {MANIFEST} was changed")));
+            return Err(wrong(format!("is damaged: {MANIFEST_FILE} was changed")));
         }
 
         // Reject path traversal: the file names are joined to the bundle's directory.
@@ -260,7 +261,7 @@ impl BundleManifest {
 impl PackageBundle {
     /// Opens a folder as an unpacked bundle; `None` if it has no manifest.
     pub(crate) fn open_folder(folder: &Path) -> Result<Option<Self>, PackageError> {
-        let path = folder.join(MANIFEST);
+        let path = folder.join(MANIFEST_FILE);
         let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(PackageError::io(&path))?,
@@ -409,7 +410,8 @@ fn unpack_packages(
             temp_dir.path().join(&entry.file),
         )?))
     })?;
-    fs::write(temp_dir.path().join(MANIFEST), manifest_text).map_err(PackageError::io(folder))?;
+    fs::write(temp_dir.path().join(MANIFEST_FILE), manifest_text)
+        .map_err(PackageError::io(folder))?;
     fs::rename(temp_dir.path(), folder).map_err(PackageError::io(folder))
 }
 

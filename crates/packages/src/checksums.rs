@@ -9,9 +9,9 @@ use sha2::{Digest, Sha256, Sha512};
 use super::PackageError;
 
 /// The number of hex digits in a SHA-256.
-pub(crate) const SHA256: usize = 64;
+pub(crate) const SHA256_HEX_LENGTH: usize = 64;
 /// The number of hex digits in a SHA-512.
-pub(crate) const SHA512: usize = 128;
+pub(crate) const SHA512_HEX_LENGTH: usize = 128;
 
 /// The SHA-256, the SHA-512 and the length of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl FileChecksums {
 impl ExpectedChecksum {
     /// Creates an expected checksum; 64 digits are a SHA-256, others a SHA-512.
     pub(crate) fn from_length(sum: String) -> Self {
-        if sum.len() == SHA256 {
+        if sum.len() == SHA256_HEX_LENGTH {
             Self::Sha256(sum)
         } else {
             Self::Sha512(sum)
@@ -96,11 +96,11 @@ impl ExpectedChecksum {
         };
         let mut all = Vec::new();
         if let Some(text) = sha512 {
-            let sum = parse_hex(text, SHA512).ok_or_else(|| bad("SHA-512", text))?;
+            let sum = parse_hex(text, SHA512_HEX_LENGTH).ok_or_else(|| bad("SHA-512", text))?;
             all.push(Self::Sha512(sum));
         }
         if let Some(text) = sha256 {
-            let sum = parse_hex(text, SHA256).ok_or_else(|| bad("SHA-256", text))?;
+            let sum = parse_hex(text, SHA256_HEX_LENGTH).ok_or_else(|| bad("SHA-256", text))?;
             all.push(Self::Sha256(sum));
         }
         Ok(all)
@@ -115,7 +115,7 @@ pub(crate) fn parse_hex(text: &str, digits: usize) -> Option<String> {
 }
 
 fn parse_digest(text: &str) -> Option<String> {
-    parse_hex(text, SHA512).or_else(|| parse_hex(text, SHA256))
+    parse_hex(text, SHA512_HEX_LENGTH).or_else(|| parse_hex(text, SHA256_HEX_LENGTH))
 }
 
 /// Finds the SHA-512 or SHA-256 of `file` in the text of a published checksum file.

@@ -18,7 +18,7 @@ pub enum PackageError {
     Checksum {
         /// A description of the file or jar.
         what: String,
-        /// `SHA-512` or `SHA-256`.
+        /// The checksum's algorithm: `SHA-512` or `SHA-256`.
         kind: &'static str,
         /// The published or locked checksum.
         expected: String,
@@ -60,7 +60,7 @@ pub enum PackageError {
     /// A file is not an archive in a supported format, or is truncated.
     #[error("{}: {source}", path.display())]
     Layout {
-        /// The file.
+        /// The path of the unsupported or truncated archive.
         path: PathBuf,
         /// What is wrong with the file.
         source: ArchiveError,
@@ -68,7 +68,7 @@ pub enum PackageError {
     /// A file or directory is not a package bundle, or is damaged. None of its content is used.
     #[error("{} {why}", path.display())]
     Bundle {
-        /// The file, or the manifest.
+        /// The path of the invalid bundle file, or of the bundle's manifest.
         path: PathBuf,
         /// What is wrong with the bundle.
         why: String,
@@ -76,15 +76,15 @@ pub enum PackageError {
     /// Several files in the user's folder of packages fit equally well.
     #[error("several files in {} match: {}", folder.display(), files.join(", "))]
     Ambiguous {
-        /// The folder.
+        /// The user's package directory that holds the ambiguous files.
         folder: PathBuf,
-        /// The files' names.
+        /// The names of the files that fit the package equally well.
         files: Vec<String>,
     },
     /// A checksum in the catalog is malformed.
     #[error("not a {kind} in hex: {text}")]
     Sum {
-        /// `SHA-512` or `SHA-256`.
+        /// The checksum's algorithm: `SHA-512` or `SHA-256`.
         kind: &'static str,
         /// The malformed checksum.
         text: String,
@@ -124,7 +124,7 @@ pub enum PackageError {
     /// Reading or writing a local file failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The file or folder.
+        /// The file or directory that could not be read or written.
         path: PathBuf,
         /// The underlying I/O error.
         source: io::Error,

@@ -25,11 +25,11 @@ pub struct LockedJar {
 /// The identity of a jar in Maven repositories: `group:artifact:version[:classifier]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MavenCoordinate {
-    /// The group, as in `org.slf4j`.
+    /// The Maven group ID, such as `org.slf4j`.
     pub group: String,
-    /// The artifact, as in `slf4j-api`.
+    /// The Maven artifact ID, such as `slf4j-api`.
     pub artifact: String,
-    /// The version.
+    /// The version of the Maven artifact.
     pub version: String,
     /// The classifier, as in `linux-x86_64`.
     pub classifier: Option<String>,
@@ -39,7 +39,7 @@ pub struct MavenCoordinate {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("line {line}: {why}")]
 pub struct JarLockError {
-    /// The line, counted from 1.
+    /// The number of the lock file's invalid line, counted from 1.
     pub line: usize,
     /// What is wrong with the line.
     pub why: String,
@@ -158,7 +158,7 @@ impl LockedJar {
         };
         Ok(Self {
             coordinate: MavenCoordinate::parse(coordinate)?,
-            sha256: checksums::parse_hex(sha256, checksums::SHA256)
+            sha256: checksums::parse_hex(sha256, checksums::SHA256_HEX_LENGTH)
                 .ok_or_else(|| format!("`{sha256}` is not a hexadecimal SHA-256"))?,
         })
     }
@@ -168,11 +168,14 @@ impl LockedJar {
 mod tests {
     use super::*;
 
-    const SUM: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789ABCDEF";
+    const CHECKSUM: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789ABCDEF";
 
     #[test]
     fn lock_file_is_parsed_and_sorted() {
-        let lock = JarLockFile::parse(&format!("# a\n\nb:b:1:linux {SUM}\na:a:2 {SUM}\n")).unwrap();
+        let lock = JarLockFile::parse(&format!(
+            "# a\n\nb:b:1:linux {CHECKSUM}\na:a:2 {CHECKSUM}\n"
+        ))
+        .unwrap();
         let names: Vec<_> = lock
             .jars
             .iter()
@@ -187,7 +190,7 @@ mod tests {
     fn invalid_lock_file_is_reported_with_line_number() {
         let why = |text: String| JarLockFile::parse(&text).unwrap_err().to_string();
         assert_eq!(
-            why(format!("#\na:b {SUM}")),
+            why(format!("#\na:b {CHECKSUM}")),
             "line 2: `a:b` must have the form group:artifact:version[:classifier]"
         );
         assert_eq!(
@@ -199,11 +202,11 @@ mod tests {
             "line 2: the line must have the form `group:artifact:version[:classifier] sha256`"
         );
         assert_eq!(
-            why(format!("a:b:../x {SUM}")),
+            why(format!("a:b:../x {CHECKSUM}")),
             "line 1: `../x` in `a:b:../x` is not valid in a coordinate"
         );
         assert_eq!(
-            why(format!("a:x:1 {SUM}\n#\nb:x:1 {SUM}")),
+            why(format!("a:x:1 {CHECKSUM}\n#\nb:x:1 {CHECKSUM}")),
             "line 3: x-1.jar is already on line 1"
         );
         assert_eq!(why("# nothing\n".into()), "line 1: the file names no jars");

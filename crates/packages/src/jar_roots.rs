@@ -10,12 +10,13 @@ use super::jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate
 use super::maven::MavenClient;
 
 /// The Maven goal that copies a project's dependencies, including transitive ones.
-const GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy-dependencies";
+const COPY_DEPENDENCIES_GOAL: &str =
+    "org.apache.maven.plugins:maven-dependency-plugin:copy-dependencies";
 
 /// The content of a roots file.
 #[derive(Debug, Default)]
 pub struct JarRoots {
-    /// The direct dependencies.
+    /// The Maven coordinates of the package's direct dependencies.
     pub wanted: Vec<MavenCoordinate>,
     /// The group and artifact of each transitive dependency to exclude.
     excluded: Vec<(String, String)>,
@@ -67,7 +68,9 @@ impl JarRoots {
             offline: false,
         };
         let mut lock = JarLockFile { jars: Vec::new() };
-        let result = maven.run_maven(GOAL, &lock, work.path(), &|_| {}).await;
+        let result = maven
+            .run_maven(COPY_DEPENDENCIES_GOAL, &lock, work.path(), &|_| {})
+            .await;
         result.map_err(|failure| failure.error)?;
 
         collect_jars(&work.path().join("jars"), &[], &mut lock.jars)?;

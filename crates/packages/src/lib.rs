@@ -81,7 +81,7 @@ pub const NAME_FILE: &str = ".package-name";
 /// A checked archive on the operator's machine, ready for upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PackageArchive {
-    /// The path of the file.
+    /// The archive's path on the operator's machine.
     pub path: PathBuf,
     /// The file's SHA-256, in lower-case hex.
     pub sha256: String,

@@ -20,11 +20,11 @@ use super::jar_lock_file::JarLockFile;
 use super::{PackageError, PackageProgress, ProgressListener, archive_writer};
 
 /// The fully qualified Maven goal. Resolving a short prefix is slow if the network is down.
-const GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy";
+const COPY_GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy";
 
-/// The same goal in the last plugin version that reads no POMs. Later versions, which Maven 3.9
+/// The `copy` goal in the last plugin version that reads no POMs. Later versions, which Maven 3.9
 /// selects, fail if a mirror has a jar but not its parent POM.
-const GOAL_WITHOUT_POMS: &str = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy";
+const COPY_GOAL_WITHOUT_POMS: &str = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy";
 
 /// How long Maven may print nothing: enough to download a large jar over a slow connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -90,9 +90,9 @@ impl MavenClient {
         let pom = work.join("pom.xml");
         fs::write(&pom, render_pom(lock, &jars)).map_err(PackageError::io(&pom))?;
 
-        match self.run_maven(GOAL, lock, work, progress).await {
+        match self.run_maven(COPY_GOAL, lock, work, progress).await {
             Err(failure) if failure.is_for_missing_pom() => {
-                self.run_maven(GOAL_WITHOUT_POMS, lock, work, progress)
+                self.run_maven(COPY_GOAL_WITHOUT_POMS, lock, work, progress)
                     .await?;
             }
             result => result?,

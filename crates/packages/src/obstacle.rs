@@ -9,7 +9,7 @@ use super::{PackageCache, PackageError, PackageRequest, PackageSource};
 pub enum PackageObstacle {
     /// The locked source requires a tool that is not installed.
     MissingTool {
-        /// The tool.
+        /// The required tool that is not installed on the operator's machine.
         tool: LocalTool,
         /// Whether another source works without the missing tool.
         has_other_source: bool,

@@ -55,7 +55,7 @@ impl PackageRequest {
 
 /// Returns the architecture that a file's name has as a whole word: `arm`, but not `charm`.
 pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
-    const WORDS: [(&str, CpuArchitecture); 9] = [
+    const ARCHITECTURE_NAMES: [(&str, CpuArchitecture); 9] = [
         ("x86_64", CpuArchitecture::X86_64),
         ("amd64", CpuArchitecture::X86_64),
         ("x64", CpuArchitecture::X86_64),
@@ -68,7 +68,7 @@ pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
     ];
 
     let name = name.to_lowercase();
-    WORDS
+    ARCHITECTURE_NAMES
         .iter()
         .find(|(word, _)| contains_word(&name, word))
         .map(|(_, arch)| *arch)

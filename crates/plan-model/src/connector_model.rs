@@ -13,7 +13,7 @@ pub type ConnectorsByService = BTreeMap<ServiceName, Option<Vec<ObservedConnecto
 /// A change of the connectors of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectorChange {
-    /// The service.
+    /// The service whose connectors change.
     pub service: ServiceName,
     /// The service's hook that makes the change.
     pub agent: String,
@@ -29,7 +29,7 @@ pub struct ConnectorChange {
 pub enum ConnectorAction {
     /// Sets a connector's config, restarts its failed tasks, and waits until the connector works.
     Put {
-        /// The connector.
+        /// The connector whose config is set.
         name: ConnectorName,
         /// The connector's complete config, by upstream key.
         config: BTreeMap<String, String>,

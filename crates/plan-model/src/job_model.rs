@@ -15,7 +15,7 @@ pub struct JobRun {
     /// The run's ID, 32 hexadecimal digits. It is recorded before the submission, which makes
     /// submitting idempotent.
     pub id: String,
-    /// The program and its settings.
+    /// The program and settings with which the job was submitted.
     pub definition: JobDefinition,
     /// The savepoint or checkpoint from which the run starts; `None` if it starts without state.
     pub from: Option<String>,
@@ -203,11 +203,11 @@ pub struct JobChange {
     pub engine: ServiceName,
     /// The engine's hook that handles requests about jobs.
     pub agent: String,
-    /// The job.
+    /// The name of the job that changes.
     pub job: JobName,
     /// A human-readable description of the change.
     pub text: String,
-    /// The change.
+    /// The action to perform on the job.
     pub action: JobAction,
 }
 
@@ -232,7 +232,7 @@ pub enum JobStart {
     Resume,
     /// The job's latest state. A job that has finished runs again.
     ResumeOrRepeat,
-    /// No state.
+    /// The job starts without saved state.
     Fresh,
     /// The savepoint or checkpoint at this path.
     From(String),

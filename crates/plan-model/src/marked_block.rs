@@ -22,7 +22,7 @@ pub fn marked_block_end_line(name: &str) -> String {
 pub struct UnpairedBlockMark {
     /// The number of the line, from 1.
     pub line: usize,
-    /// The text of the line.
+    /// The text of the line with the unpaired mark.
     pub mark: String,
     /// The text of the missing counterpart.
     pub missing: String,

@@ -22,7 +22,7 @@ pub struct RoleMoves {
     /// The changes that restore the data of members that started empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refill: Vec<ResourceChange>,
-    /// The moves in order.
+    /// The driver changes that move the role's data, in execution order.
     pub changes: Vec<ResourceChange>,
     /// Members that start empty although they had data.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -42,9 +42,9 @@ pub type MovesByRole = BTreeMap<RoleRef, RoleMoves>;
 /// A line of the hosts' list of unfinished moves.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MoveRecordLine {
-    /// The role.
+    /// The role whose moves are unfinished.
     pub role: RoleRef,
-    /// The moves in order.
+    /// The driver changes of the unfinished moves, in execution order.
     #[serde(deserialize_with = "read_changes")]
     pub changes: Vec<ResourceChange>,
     /// The changes that restore the data of members that start empty.

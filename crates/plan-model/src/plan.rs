@@ -20,12 +20,12 @@ use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};
 
 /// The version of the plan format. A saved plan of another version is refused.
-pub const FORMAT: u32 = 6;
+pub const PLAN_FORMAT_VERSION: u32 = 6;
 
 /// All changes that a command will make, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Format version ([`FORMAT`]).
+    /// The version of the plan's format ([`PLAN_FORMAT_VERSION`]).
     pub format: u32,
     /// The hash of the plan's inputs. A saved plan is refused if the inputs have changed.
     pub basis: String,
@@ -58,7 +58,7 @@ impl Plan {
     #[must_use]
     pub fn new(basis: String, view: ClusterView, waves: Vec<Wave>) -> Self {
         Self {
-            format: FORMAT,
+            format: PLAN_FORMAT_VERSION,
             basis,
             view,
             waves,
@@ -127,7 +127,7 @@ pub struct Wave {
     pub provided: Option<Probe>,
     /// The timeout for `before` and `ready`, in seconds.
     pub within: u64,
-    /// The steps, host by host.
+    /// The wave's steps, in batches by host.
     pub batches: Vec<Batch>,
     /// Changes made by drivers, after the batches.
     pub resources: Vec<ResourceChange>,
@@ -142,9 +142,9 @@ pub struct Wave {
 /// Identifies a role by its service's name and its own, written `service.role`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RoleRef {
-    /// The service.
+    /// The name of the service that the role belongs to.
     pub service: ServiceName,
-    /// The role.
+    /// The role's name within its service.
     pub role: RoleName,
 }
 
@@ -175,13 +175,13 @@ impl fmt::Display for RoleRef {
 /// The steps of a wave on one host. They are sent as one script, which ends at the first failure.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
-    /// The host.
+    /// The host on which the batch runs.
     pub host: HostName,
     /// The instance that the batch changes, if it concerns a single instance.
     pub instance: Option<InstanceId>,
     /// Human-readable reasons for the batch.
     pub because: Vec<String>,
-    /// The steps.
+    /// The batch's steps, in execution order.
     pub steps: Vec<Step>,
 }
 
@@ -264,10 +264,10 @@ impl ResourceChange {
 pub enum Step {
     /// A system user and group of the same name.
     User {
-        /// The name of the user and the group.
+        /// The name of the system user to create, which is also the name of the user's group.
         name: String,
     },
-    /// A folder.
+    /// Ensures that a directory exists, with a given owner and mode.
     Dir {
         /// The directory's path.
         path: String,
@@ -309,7 +309,7 @@ pub enum Step {
     },
     /// A marked block in a file that sdtd does not own.
     Block {
-        /// The file.
+        /// The path of the file that contains the marked block.
         path: String,
         /// The block's name in its marks.
         name: String,
@@ -322,9 +322,9 @@ pub enum Step {
     Sysctl {
         /// The sysctl key, in dotted form.
         key: String,
-        /// The current value.
+        /// The current value of the kernel setting.
         before: String,
-        /// The desired value.
+        /// The desired value of the kernel setting.
         after: String,
     },
     /// A rule for sudo in a file of its own, which is put in place only if `visudo` accepts it. The
@@ -332,7 +332,7 @@ pub enum Step {
     SudoersRule {
         /// The path of the sudoers file.
         path: String,
-        /// The file's only line.
+        /// The sudoers rule, which is the file's only line.
         rule: String,
     },
     /// A package: uploaded if missing, verified, unpacked in a temporary directory, and renamed
@@ -345,7 +345,7 @@ pub enum Step {
         /// The SHA-256 of the archive; empty: not fetched yet, so this plan can be read but not
         /// applied.
         sha256: String,
-        /// The folder in the store.
+        /// The package's directory in the host's package store.
         store: String,
         /// The archive's size in bytes.
         size: u64,
@@ -376,7 +376,7 @@ pub enum Step {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         quiet: Vec<String>,
     },
-    /// A symbolic link.
+    /// Ensures that a symbolic link points to a given target.
     Link {
         /// The link's path.
         path: String,
@@ -400,9 +400,9 @@ pub enum Step {
         /// The hook's timeout in seconds.
         within: u64,
     },
-    /// The state of a unit.
+    /// Changes the state of a unit, for example by starting or stopping it.
     Unit {
-        /// The unit, without a suffix.
+        /// The unit's name, without a suffix.
         unit: String,
         /// The change to the unit.
         to: UnitChange,
@@ -446,7 +446,7 @@ pub enum Step {
     },
     /// Removes a system user that sdtd created.
     RemoveUser {
-        /// The user's name.
+        /// The name of the system user to remove.
         name: String,
     },
 }
@@ -691,7 +691,7 @@ impl ClusterView {
 /// The probes and time limits of a role.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RoleView {
-    /// The role.
+    /// The role that these probes and time limits belong to.
     pub role: RoleRef,
     /// How its members report whether they are the leader, if they are a static quorum.
     pub quorum: Option<QuorumStateSpec>,
@@ -786,9 +786,9 @@ impl InstanceView {
 /// How much memory a host has, and how much of it each planned instance needs, in MiB.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryBudget {
-    /// The host.
+    /// The host whose memory is budgeted.
     pub host: HostName,
-    /// The memory of the host.
+    /// The host's total memory in MiB.
     pub total_mb: u64,
     /// The part of the host's memory that services may use.
     pub usable_mb: u64,
@@ -801,9 +801,9 @@ pub struct MemoryBudget {
 /// The memory that an instance needs on its host, in MiB.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryDemand {
-    /// The instance.
+    /// The instance that needs the memory.
     pub instance: InstanceId,
-    /// The instance's heap size.
+    /// The instance's heap size in MiB.
     pub heap_mb: u64,
     /// The heap size that the instance would get on a host with enough memory, if larger than
     /// `heap_mb`.

@@ -30,7 +30,7 @@ pub(crate) struct CertificateAuthority {
 /// A certificate with its private key.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct IssuedCertificate {
-    /// The key as PEM.
+    /// The certificate's private key as PEM.
     pub key: String,
     /// The certificate as PEM.
     pub certificate: String,

@@ -27,7 +27,7 @@ pub struct LineSource {
 pub enum PartitionChoice {
     /// By the hash of the message's key; without a key, the producer chooses.
     ByKey,
-    /// Always this partition.
+    /// Every message goes to the partition with this index.
     Fixed(i32),
     /// The partition that the message's line names, if any.
     FromLine {
@@ -40,7 +40,7 @@ pub enum PartitionChoice {
 pub struct MessageInput {
     /// Paces the messages and hands them over.
     pub feeder: MessageFeeder,
-    /// The format of lines.
+    /// The format in which input lines are parsed into messages.
     pub format: MessageFormat,
     /// The separator between key and value in a line of text or hex.
     pub key_separator: Option<String>,

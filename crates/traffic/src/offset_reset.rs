@@ -24,7 +24,7 @@ pub enum ResetTarget<'a> {
 /// The old and new offset of a group in a partition, and how many stored messages lie between them.
 #[derive(Debug, Clone, Serialize)]
 pub struct OffsetChange {
-    /// The partition.
+    /// The partition in which the group's offset is reset.
     #[serde(flatten)]
     pub id: TopicPartition,
     /// The committed offset; `None` if there is none.

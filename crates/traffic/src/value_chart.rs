@@ -27,15 +27,15 @@ const MAX_FIELDS: usize = 100;
 /// How many messages a chart has read, and how many of them it leaves out for each reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct ChartCounts {
-    /// All messages that were read.
+    /// The number of messages that the chart has read.
     pub read: u64,
-    /// Messages that fail a condition.
+    /// The number of messages left out because they fail a condition.
     pub filtered: u64,
     /// Messages whose value is not JSON.
     pub not_json: u64,
-    /// Messages without the charted field.
+    /// The number of messages left out because they lack the charted field.
     pub without_field: u64,
-    /// Messages without the field that names their line.
+    /// The number of messages left out because they lack the field that names their line.
     pub without_name: u64,
     /// Messages in which the charted field is not a number.
     pub not_number: u64,

@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::Args;
 
 use crate::failure::CommandFailure;
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 
 use crate::cli::error::CommandResult;
 use crate::cli::output::output_error;
@@ -49,7 +49,7 @@ fn append_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure>
     let mut out = standard_output();
     if global.json {
         // One JSON line, like the run's events before it.
-        let event = serde_json::json!({ "v": SCHEMA, "event": "timings", "timings": rows });
+        let event = serde_json::json!({ "v": SCHEMA_VERSION, "event": "timings", "timings": rows });
         return out.write_json_line(&event).map_err(output_error);
     }
     out.write_line("").map_err(output_error)?;

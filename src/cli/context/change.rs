@@ -24,7 +24,7 @@ use super::operator::CommandOperator;
 use super::run::CommandRun;
 
 /// The headline of a run that the user declined, or that could not begin.
-pub const UNCHANGED: &str = "nothing was changed";
+pub const UNCHANGED_HEADLINE: &str = "nothing was changed";
 
 /// A request, with the edit of the inventory that goes with it.
 pub struct RequestedChange {
@@ -85,7 +85,7 @@ pub async fn report_outcome(
             let headline = match request.action {
                 RequestedAction::Destroy(_)
                 | RequestedAction::FixHosts
-                | RequestedAction::AddSudoersRules(_) => UNCHANGED,
+                | RequestedAction::AddSudoersRules(_) => UNCHANGED_HEADLINE,
                 _ => "no plan could be made; nothing was changed",
             };
             Err(run.fail(failure, headline).await)
@@ -93,8 +93,8 @@ pub async fn report_outcome(
         RunOutcome::Refused(failure) => Err(run
             .fail(failure, "the plan was refused; nothing was changed")
             .await),
-        RunOutcome::Declined => Err(run.fail(CommandError::Declined, UNCHANGED).await),
-        RunOutcome::NotBegun(failure) => Err(run.fail(failure, UNCHANGED).await),
+        RunOutcome::Declined => Err(run.fail(CommandError::Declined, UNCHANGED_HEADLINE).await),
+        RunOutcome::NotBegun(failure) => Err(run.fail(failure, UNCHANGED_HEADLINE).await),
         RunOutcome::Incomplete(incomplete) => Err(report_incomplete_run(run, *incomplete).await),
         RunOutcome::Complete(complete) => {
             report_complete_run(run, FollowUp::of_request(request), *complete).await

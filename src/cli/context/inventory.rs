@@ -35,7 +35,7 @@ pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
 
 /// A validated inventory, with the catalog and the secrets that it was loaded with.
 pub struct OpenedInventory {
-    /// The inventory.
+    /// The validated inventory, with its warnings and its text.
     pub loaded: LoadedInventory,
     /// The operator's secrets.
     pub secret_store: SecretStore,

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::{HostError, host_problems};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::HostName;
 
 use crate::cli::args::global::GlobalArgs;
@@ -131,7 +131,7 @@ fn send_line(sender: &UnboundedSender<OutputLine>, who: &str, line: &str) {
     if line != KEEP_ALIVE_LINE {
         // The receiver is dropped only when the run ends, so a failed send can be ignored.
         let _ = sender.send(OutputLine {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             who: who.to_owned(),
             line: line.to_owned(),
         });

@@ -16,7 +16,7 @@ use super::run::CommandRun;
 
 /// A service of the cluster, with the driver for its protocol.
 pub struct ServiceHandle {
-    /// The service.
+    /// The name of the service that the driver connects to.
     pub service: ServiceName,
     /// The driver's action that the descriptor names.
     pub action: DriverAction,

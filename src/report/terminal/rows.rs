@@ -36,7 +36,7 @@ pub(super) enum RowKey {
 pub(super) enum RowStyle {
     /// A spinner at the left edge.
     Title,
-    /// A spinner, indented.
+    /// The row is indented and shows a spinner.
     Spinner,
     /// A bar: bytes done, bytes in all.
     Bytes(u64, u64),

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 
 use recorded::{recorded, waiting};
 
-use sdtd_model::event::{EventKind, SCHEMA};
+use sdtd_model::event::{EventKind, SCHEMA_VERSION};
 
 use super::*;
 
@@ -53,7 +53,7 @@ fn repeated_wait_reason_is_rate_limited() {
     let mut plain = PlainReporter::new(out, Verbosity::Normal);
     for at_ms in (0..61_000).step_by(1000) {
         let event = Event {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             at_ms,
             kind: waiting(),
         };

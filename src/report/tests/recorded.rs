@@ -2,7 +2,7 @@
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{
-    Event, EventKind, HostSummary, InstanceSummary, Outcome, Problem, RunSummary, SCHEMA,
+    Event, EventKind, HostSummary, InstanceSummary, Outcome, Problem, RunSummary, SCHEMA_VERSION,
 };
 use sdtd_model::id::HostName;
 
@@ -282,7 +282,7 @@ fn closing() -> Vec<(u64, EventKind)> {
 pub(super) fn recorded() -> Vec<Event> {
     let all = opening().into_iter().chain(applying()).chain(closing());
     all.map(|(at_ms, kind)| Event {
-        v: SCHEMA,
+        v: SCHEMA_VERSION,
         at_ms,
         kind,
     })

@@ -1,6 +1,8 @@
 // Written by sdtd; it is overwritten by the next deploy.
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -60,6 +62,7 @@ public final class CassandraBackup {
                 var dump = new DumpStream(new FileOutputStream(FileDescriptor.out));
                 new SnapshotDump(server, listKeyspaces(false)).readTables(UnaryOperator.identity(), dump);
                 dump.finish();
+                deleteEmptyStagedDirectories();
                 break;
             case "count":
                 new SnapshotDump(server, listKeyspaces(false)).readTables(UnaryOperator.identity(), null);
@@ -112,6 +115,22 @@ public final class CassandraBackup {
     private void discard() {
         deleteWork();
         listKeyspaces(true).forEach(keyspace -> SnapshotLoader.dropKeyspace(server, keyspace, List.of()));
+    }
+
+    /** Cassandra keeps the directories of dropped tables, so each rehearsal leaves some. Only a dump runs on every server. */
+    private void deleteEmptyStagedDirectories() {
+        var live = listKeyspaces(true);
+        try (var keyspaces = Files.newDirectoryStream(server.data.resolve("data"), STAGED + "*")) {
+            for (var keyspace : keyspaces) {
+                try (var paths = Files.walk(keyspace)) {
+                    if (!live.contains(keyspace.getFileName().toString()) && paths.allMatch(Files::isDirectory)) {
+                        new File(keyspace).deleteRecursive();
+                    }
+                }
+            }
+        } catch (IOException | UncheckedIOException error) {
+            System.err.println("@warning empty folders of a rehearsal are left: " + DumpStream.summarize(error));
+        }
     }
 
     private void deleteWork() {

@@ -7,6 +7,8 @@ from pathlib import Path
 
 def main() -> None:
     libraries, server_version, *arguments = sys.argv[1:]
+    if not Path(libraries).is_dir():
+        sys.exit("cqlsh is not installed on this host yet; `sdtd deploy` installs it")
     sys.path.insert(0, libraries)
     for archive in Path(libraries).glob("*.zip"):
         # As upstream's bin/cqlsh.py: the driver is in a folder inside its zip file.

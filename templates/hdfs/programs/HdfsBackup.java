@@ -1,5 +1,6 @@
 // Written by sdtd; it is overwritten by the next deploy.
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.toList;
 
 import java.io.BufferedInputStream;
 import java.io.BufferedOutputStream;
@@ -80,7 +81,7 @@ public final class HdfsBackup {
         if (!action.equals("count")) {
             waitUntilWritable();
         }
-        var staged = new StagedFiles(files, scope);
+        var staged = new StagedFiles(files, scope, listSnapshottable());
         switch (action) {
             case "dump":
                 dump();
@@ -266,8 +267,12 @@ public final class HdfsBackup {
 
     /** The root's own status can't tell: the NameNode always marks the root as snapshottable, and only sets its quota to 0. */
     private boolean isRootSnapshottable() throws IOException {
+        return listSnapshottable().stream().anyMatch(Path::isRoot);
+    }
+
+    private List<Path> listSnapshottable() throws IOException {
         var directories = files.getSnapshottableDirListing();
-        return directories != null && Arrays.stream(directories).anyMatch(directory -> directory.getFullPath().isRoot());
+        return directories == null ? List.of() : Arrays.stream(directories).map(directory -> directory.getFullPath()).collect(toList());
     }
 
     /** Deletes the snapshots of backups that have died, and returns whether any other backup had left a snapshot. */

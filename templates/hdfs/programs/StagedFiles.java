@@ -4,7 +4,11 @@ import java.io.IOException;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.permission.FsPermission;
@@ -18,10 +22,17 @@ final class StagedFiles {
 
     private final FileSystem files;
     private final BackupScope scope;
+    /** The snapshottable directories and their ancestors. HDFS refuses to move them while there are snapshots, so only their contents are swapped. */
+    private final Set<String> pinned = new TreeSet<>();
 
-    StagedFiles(FileSystem files, BackupScope scope) {
+    StagedFiles(FileSystem files, BackupScope scope, List<Path> snapshottable) {
         this.files = files;
         this.scope = scope;
+        for (var directory : snapshottable) {
+            for (var path = directory; !path.isRoot(); path = path.getParent()) {
+                pinned.add(path.toUri().getPath());
+            }
+        }
     }
 
     /** Begins with an empty staging directory, which only the superuser can enter. */
@@ -42,6 +53,13 @@ final class StagedFiles {
             listRenamable(STAGED, top).forEach(path -> renames.add(new String[] {STAGED + path, path}));
         }
 
+        var pinnedAttributes = new HashMap<Path, FileStatus>();
+        for (var path : pinned) {
+            if (isDirectory(STAGED + path) && !scope.isAncestorOfExcluded(path)) {
+                pinnedAttributes.put(new Path(path), files.getFileStatus(new Path(STAGED + path)));
+            }
+        }
+
         Deque<String[]> done = new ArrayDeque<>();
         try {
             for (var rename : renames) {
@@ -53,6 +71,12 @@ final class StagedFiles {
                 rename(rename[1], rename[0]);
             }
             throw error;
+        }
+        for (var directory : pinnedAttributes.entrySet()) {
+            var status = directory.getValue();
+            files.setOwner(directory.getKey(), status.getOwner(), status.getGroup());
+            files.setPermission(directory.getKey(), status.getPermission());
+            files.setTimes(directory.getKey(), status.getModificationTime(), -1);
         }
         files.delete(new Path(STAGED), true);
     }
@@ -71,13 +95,14 @@ final class StagedFiles {
         files.delete(new Path(WORK), true);
     }
 
-    /** Returns the largest subtrees at {@code root + path} that have no excluded path in them, relative to {@code root}. */
+    /** Returns the largest subtrees at {@code root + path} that have no excluded or pinned path in them, relative to {@code root}. */
     private List<String> listRenamable(String root, String path) throws IOException {
         if (scope.excludes(path) || !exists(root + path)) {
             return List.of();
         }
         // Without a live directory nothing excluded has to be kept.
-        if (!scope.isAncestorOfExcluded(path) || !isDirectory(path) || !isDirectory(root + path)) {
+        boolean staysInPlace = scope.isAncestorOfExcluded(path) || pinned.contains(path);
+        if (!staysInPlace || !isDirectory(path) || !isDirectory(root + path)) {
             return List.of(path);
         }
         var subtrees = new ArrayList<String>();
@@ -110,7 +135,8 @@ final class StagedFiles {
 
     private void rename(String from, String to) throws IOException {
         files.mkdirs(new Path(to).getParent());
-        if (!files.rename(new Path(from), new Path(to))) {
+        // HDFS would move the source into an existing directory.
+        if (exists(to) || !files.rename(new Path(from), new Path(to))) {
             throw new IOException(from + " can't be renamed to " + to);
         }
     }

@@ -49,7 +49,7 @@ class StagedFilesTest {
     void createFileSystem() throws IOException {
         var files = new TemporaryFileSystem();
         files.initialize(URI.create("file:///"), new Configuration(false));
-        staged = new StagedFiles(files, new BackupScope(List.of("/spark/jobs"), StagedFiles.WORK));
+        staged = new StagedFiles(files, new BackupScope(List.of("/spark/jobs"), StagedFiles.WORK), List.of());
     }
 
     private void create(String... paths) throws IOException {

@@ -6,7 +6,7 @@ use super::{HookHost, Shell};
 
 /// Stands in for `perl`, which runs `cql.pl`. The servers in `$UP` respond. The servers in `$RING`
 /// are ring members until the file `left` exists.
-const PERL: &str = r#"
+const FAKE_PERL: &str = r#"
 hosts=$2 statement=$4
 for host in $hosts; do
   case " $UP " in *" $host "*) ;; *) continue ;; esac
@@ -31,7 +31,7 @@ fn set_up_server(shell: &Shell, own: &str, [peers, up, ring]: [&str; 3]) -> Hook
     };
 
     let host = HookHost::new(shell);
-    host.write_program("perl", PERL);
+    host.write_program("perl", FAKE_PERL);
     host.write_program("sleep", "exit 0");
     host.write("data/made", "");
     let data = host.path("data").display().to_string();

@@ -8,9 +8,9 @@ use crate::support::golden::project_path;
 
 use super::{HookHost, Shell};
 
-const DRAIN: &str = "hbase/hooks/drain.sh";
-const FILL: &str = "hbase/hooks/fill.sh";
-const LEAVE: &str = "hbase/hooks/leave.sh";
+const DRAIN_HOOK: &str = "hbase/hooks/drain.sh";
+const FILL_HOOK: &str = "hbase/hooks/fill.sh";
+const LEAVE_HOOK: &str = "hbase/hooks/leave.sh";
 
 /// Sets up one of three region servers, with the balancer on. The script `mover` moves its regions.
 fn set_up_server(shell: &Shell, mover: &str) -> HookHost {
@@ -35,9 +35,9 @@ fn read_state(host: &HookHost, name: &str) -> String {
 fn the_balancer_is_off_until_the_regions_are_back() {
     for shell in installed_shells() {
         let host = set_up_server(&shell, "exit 0");
-        assert_eq!(host.run(DRAIN).0, Some(0));
+        assert_eq!(host.run(DRAIN_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "balancer"), "off");
-        assert_eq!(host.run(FILL).0, Some(0));
+        assert_eq!(host.run(FILL_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "balancer"), "on");
         assert_eq!(read_state(&host, "balancer-was"), "");
     }
@@ -48,8 +48,8 @@ fn a_disabled_balancer_stays_disabled() {
     for shell in installed_shells() {
         let host = set_up_server(&shell, "exit 0");
         host.write("config/data/balancer", "off\n");
-        assert_eq!(host.run(DRAIN).0, Some(0));
-        assert_eq!(host.run(FILL).0, Some(0));
+        assert_eq!(host.run(DRAIN_HOOK).0, Some(0));
+        assert_eq!(host.run(FILL_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "balancer"), "off");
     }
 }
@@ -59,7 +59,7 @@ fn the_balancer_is_restored_if_the_regions_cannot_be_moved() {
     for shell in installed_shells() {
         for mover in ["exit 1", "kill -TERM $PPID; exit 0"] {
             let host = set_up_server(&shell, mover);
-            assert_eq!(host.run(DRAIN).0, Some(1), "{mover}");
+            assert_eq!(host.run(DRAIN_HOOK).0, Some(1), "{mover}");
             assert_eq!(read_state(&host, "balancer"), "on", "{mover}");
             assert_eq!(read_state(&host, "balancer-was"), "", "{mover}");
         }
@@ -70,9 +70,9 @@ fn the_balancer_is_restored_if_the_regions_cannot_be_moved() {
 fn fill_restores_the_balancer_after_a_killed_drain() {
     for shell in installed_shells() {
         let host = set_up_server(&shell, "kill -KILL $PPID");
-        assert_eq!(host.run(DRAIN).0, None);
+        assert_eq!(host.run(DRAIN_HOOK).0, None);
         assert_eq!(read_state(&host, "balancer"), "off");
-        assert_eq!(host.run(FILL).0, Some(0));
+        assert_eq!(host.run(FILL_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "balancer"), "on");
     }
 }
@@ -81,19 +81,19 @@ fn fill_restores_the_balancer_after_a_killed_drain() {
 fn fill_moves_nothing_until_the_master_accepts_the_server() {
     for shell in installed_shells() {
         let host = set_up_server(&shell, "exit 0");
-        assert_eq!(host.run(DRAIN).0, Some(0));
+        assert_eq!(host.run(DRAIN_HOOK).0, Some(0));
         host.write("config/data/regions", "some\n");
         host.write("config/data/silent", "");
         host.write("config/data/mover", "echo moved");
 
-        let (code, last_line) = host.run(FILL);
+        let (code, last_line) = host.run(FILL_HOOK);
         assert_eq!(code, Some(1), "{last_line}");
         assert!(!last_line.contains("moved"), "{last_line}");
         assert_eq!(read_state(&host, "balancer"), "on");
         assert_eq!(read_state(&host, "regions"), "some");
 
         fs::remove_file(host.path("config/data/silent")).unwrap();
-        assert_eq!(host.run(FILL).0, Some(0));
+        assert_eq!(host.run(FILL_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "regions"), "");
     }
 }
@@ -102,15 +102,15 @@ fn fill_moves_nothing_until_the_master_accepts_the_server() {
 fn a_server_whose_removal_is_cancelled_gets_regions_again() {
     for shell in installed_shells() {
         let host = set_up_server(&shell, "exit 0");
-        assert_eq!(host.run(LEAVE).0, Some(0));
+        assert_eq!(host.run(LEAVE_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "marked"), "leaves here:16020");
-        assert_eq!(host.run(FILL).0, Some(0));
+        assert_eq!(host.run(FILL_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "marked"), "stays here:16020");
         // The balancer was never switched off.
         assert_eq!(read_state(&host, "balancer"), "on");
 
         fs::remove_file(host.path("config/data/marked")).unwrap();
-        assert_eq!(host.run(FILL).0, Some(0));
+        assert_eq!(host.run(FILL_HOOK).0, Some(0));
         assert_eq!(read_state(&host, "marked"), "");
     }
 }

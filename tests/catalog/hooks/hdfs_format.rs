@@ -7,18 +7,18 @@ use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 
-const FORMAT: &str = "hdfs/hooks/format.sh";
-const REFILL: &str = "hdfs/hooks/refill.sh";
+const FORMAT_HOOK: &str = "hdfs/hooks/format.sh";
+const REFILL_HOOK: &str = "hdfs/hooks/refill.sh";
 
 /// A fake NameNode that logs its arguments to `asked`, and then runs the script `does`.
-const NAMENODE: &str = "CLUSTER_ID=cid\nDATA=$SDTD_CONFIG/data\n\
+const FAKE_NAMENODE: &str = "CLUSTER_ID=cid\nDATA=$SDTD_CONFIG/data\n\
     namenode() { echo \"$*\" >>\"$SDTD_CONFIG/asked\"; . \"$SDTD_CONFIG/does\"; }\n";
 /// A script that creates the files of a formatted data directory.
 const CREATE_IMAGE: &str = "mkdir -p \"$DATA/current\" && : >\"$DATA/current/fsimage_0.md5\"";
 
 fn set_up_namenode(shell: &Shell, first: &str, script: &str) -> HookHost {
     let host = HookHost::new(shell);
-    let text = format!("FIRST='{first}'\n{NAMENODE}");
+    let text = format!("FIRST='{first}'\n{FAKE_NAMENODE}");
     host.write("config/namenode/format.sh", &text);
     host.write("config/does", script);
     host.write_program("sleep", "exit 0");
@@ -46,11 +46,11 @@ fn only_the_first_namenode_of_a_new_cluster_is_formatted() {
                 .with_env("SDTD_JOINS", joins)
                 .with_env("SDTD_RESUMED", resumed);
             let case = format!("{shell:?}: {first:?} {joins:?} {resumed:?}");
-            assert_eq!(host.run(FORMAT).0, Some(0), "{case}");
+            assert_eq!(host.run(FORMAT_HOOK).0, Some(0), "{case}");
             assert_eq!(host.read("config/asked"), expected_arguments, "{case}");
 
             // A second run leaves the formatted directory alone, whatever the variables say.
-            let (code, last_line) = host.run(FORMAT);
+            let (code, last_line) = host.run(FORMAT_HOOK);
             assert_eq!(
                 (code, &*last_line),
                 (Some(0), "it is formatted already"),
@@ -66,15 +66,15 @@ fn formatting_fails_unless_it_leaves_a_complete_image() {
     for shell in installed_shells() {
         for script in ["return 1", "return 0"] {
             let host = set_up_namenode(&shell, "yes", script);
-            assert_ne!(host.run(FORMAT).0, Some(0), "{shell:?}: {script}");
+            assert_ne!(host.run(FORMAT_HOOK).0, Some(0), "{shell:?}: {script}");
         }
 
         // The first NameNode comes up late in one case, and never in the other.
         let late = format!("[ $(wc -l <\"$SDTD_CONFIG/asked\") = 3 ] || return 1\n{CREATE_IMAGE}");
         let host = set_up_namenode(&shell, "", &late);
-        assert_eq!(host.run(FORMAT).0, Some(0), "{shell:?}");
+        assert_eq!(host.run(FORMAT_HOOK).0, Some(0), "{shell:?}");
         let host = set_up_namenode(&shell, "", "return 1");
-        assert_eq!(host.run(FORMAT).0, Some(1), "{shell:?}");
+        assert_eq!(host.run(FORMAT_HOOK).0, Some(1), "{shell:?}");
         assert_eq!(host.read("config/asked").lines().count(), 20);
     }
 }
@@ -101,7 +101,7 @@ fn a_journalnode_that_lost_its_data_gets_the_namespace_again() {
             let host = set_up_journalnode(&shell, responder).with_env("SDTD_JOINS", "1");
             // An interrupted run has left a partial file.
             host.write("config/data/c/current/VERSION.new", "half");
-            assert_eq!(host.run(REFILL).0, Some(0), "{shell:?}");
+            assert_eq!(host.run(REFILL_HOOK).0, Some(0), "{shell:?}");
             let text = "namespaceID=7\nclusterID=cid\nstorageType=JOURNAL_NODE\n";
             assert_eq!(host.read(version), text, "{shell:?}");
             assert!(host.path("config/data/c/current/paxos").is_dir());
@@ -111,7 +111,7 @@ fn a_journalnode_that_lost_its_data_gets_the_namespace_again() {
         }
 
         let host = set_up_journalnode(&shell, "none").with_env("SDTD_JOINS", "1");
-        let (code, last_line) = host.run(REFILL);
+        let (code, last_line) = host.run(REFILL_HOOK);
         assert_eq!(code, Some(1), "{shell:?}");
         assert_eq!(last_line, "no NameNode tells what the name space is");
         assert!(!host.path(version).exists());
@@ -124,11 +124,11 @@ fn a_journalnode_that_has_its_data_or_is_new_is_left_alone() {
     for shell in installed_shells() {
         let host = set_up_journalnode(&shell, "nn1").with_env("SDTD_JOINS", "1");
         host.write(version, "mine\n");
-        assert_eq!(host.run(REFILL).0, Some(0), "{shell:?}");
+        assert_eq!(host.run(REFILL_HOOK).0, Some(0), "{shell:?}");
         assert_eq!(host.read(version), "mine\n", "{shell:?}");
 
         let host = set_up_journalnode(&shell, "nn1").with_env("SDTD_JOINS", "");
-        assert_eq!(host.run(REFILL).0, Some(0), "{shell:?}");
+        assert_eq!(host.run(REFILL_HOOK).0, Some(0), "{shell:?}");
         assert!(!host.path("config/data").exists(), "{shell:?}");
     }
 }

@@ -9,8 +9,8 @@ use crate::support::plans::catalog;
 
 use super::{HookHost, Shell};
 
-const NONE_ACTIVE: &str = "pi1:8020 standby\npi2:8020 Failed to connect: no route\n";
-const ONE_ACTIVE: &str = "pi1:8020           active    \npi2:8020           standby   \n";
+const NO_ACTIVE_NAMENODE: &str = "pi1:8020 standby\npi2:8020 Failed to connect: no route\n";
+const ONE_ACTIVE_NAMENODE: &str = "pi1:8020           active    \npi2:8020           standby   \n";
 
 fn run_hook(
     shell: &Shell,
@@ -37,10 +37,16 @@ fn the_edit_log_is_rolled_only_if_a_namenode_is_active() {
         let rolled = "Successfully rolled edit logs.\nNew segment starts at txid 7\n";
         let safe = "rollEdits: Log not rolled. Name node is in safe mode.\n";
         let cases = [
-            (ONE_ACTIVE, rolled, 0, 0, "txid 7"),
-            (ONE_ACTIVE, safe, 255, 0, "safe mode"),
-            (ONE_ACTIVE, "rollEdits: too slow\n", 255, 1, "too slow"),
-            (NONE_ACTIVE, rolled, 0, 0, "no NameNode is at work"),
+            (ONE_ACTIVE_NAMENODE, rolled, 0, 0, "txid 7"),
+            (ONE_ACTIVE_NAMENODE, safe, 255, 0, "safe mode"),
+            (
+                ONE_ACTIVE_NAMENODE,
+                "rollEdits: too slow\n",
+                255,
+                1,
+                "too slow",
+            ),
+            (NO_ACTIVE_NAMENODE, rolled, 0, 0, "no NameNode is at work"),
         ];
         for (states, rolled, code, expected_code, message) in cases {
             let (exit_code, last_line) = run_hook(&shell, hook, states, rolled, code);
@@ -49,8 +55,11 @@ fn the_edit_log_is_rolled_only_if_a_namenode_is_active() {
         }
 
         let idle = "hdfs/hooks/idle.sh";
-        assert_eq!(run_hook(&shell, idle, NONE_ACTIVE, "", 0).0, Some(0));
-        assert_eq!(run_hook(&shell, idle, ONE_ACTIVE, "", 0).0, Some(1));
+        assert_eq!(run_hook(&shell, idle, NO_ACTIVE_NAMENODE, "", 0).0, Some(0));
+        assert_eq!(
+            run_hook(&shell, idle, ONE_ACTIVE_NAMENODE, "", 0).0,
+            Some(1)
+        );
     }
 }
 

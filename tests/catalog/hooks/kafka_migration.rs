@@ -5,11 +5,11 @@ use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 
-const CHECK_MIGRATED: &str = "kafka/hooks/moved.sh";
-const ROLL_BACK: &str = "kafka/hooks/unmove.sh";
+const CHECK_MIGRATED_HOOK: &str = "kafka/hooks/moved.sh";
+const ROLLBACK_HOOK: &str = "kafka/hooks/unmove.sh";
 
 /// A fake ZooKeeper whose znodes are files.
-const ZOOKEEPER: &str = r#"at=$SDTD_CONFIG/zk
+const FAKE_ZOOKEEPER: &str = r#"at=$SDTD_CONFIG/zk
 answer() {
   case $1 in
     get) cat "$at$2" 2>/dev/null || echo "Node does not exist: $2" ;;
@@ -33,17 +33,17 @@ fn migration_znode(offset: &str) -> String {
 }
 
 /// The `/controller` znode of a KRaft controller.
-const KRAFT: &str =
+const KRAFT_ZNODE: &str =
     "{\"version\":2,\"brokerid\":3000,\"timestamp\":\"1\",\"kraftControllerEpoch\":12}\n";
-/// The `/controller` znode of a broker, during a migration and (`OLD_BROKER`) before it.
-const BROKER: &str =
+/// The `/controller` znode of a broker, during a migration and (`OLD_BROKER_ZNODE`) before it.
+const BROKER_ZNODE: &str =
     "{\"version\":2,\"brokerid\":1,\"timestamp\":\"1\",\"kraftControllerEpoch\":-1}\n";
-const OLD_BROKER: &str = "{\"version\":1,\"brokerid\":1,\"timestamp\":\"1\"}\n";
+const OLD_BROKER_ZNODE: &str = "{\"version\":1,\"brokerid\":1,\"timestamp\":\"1\"}\n";
 
 /// Sets up a fake ZooKeeper with these znodes, except those whose text is empty.
 fn set_up_zookeeper(shell: &Shell, nodes: [(&str, &str); 3]) -> HookHost {
     let host = HookHost::new(shell);
-    host.write("config/metadata.sh", ZOOKEEPER);
+    host.write("config/metadata.sh", FAKE_ZOOKEEPER);
     for (node, text) in nodes.iter().filter(|(_, text)| !text.is_empty()) {
         host.write(&format!("config/zk/{node}"), text);
     }
@@ -63,13 +63,13 @@ fn the_migration_is_complete_once_the_metadata_offset_is_positive() {
         for (state, code) in &cases {
             let host = set_up_zookeeper(&shell, [("migration", state), ("a", ""), ("b", "")]);
             assert_eq!(
-                host.run(CHECK_MIGRATED).0,
+                host.run(CHECK_MIGRATED_HOOK).0,
                 Some(*code),
                 "{shell:?}: {state}"
             );
             host.write("config/zk/away", "");
             let unreachable = (Some(1), "it does not answer".to_owned());
-            assert_eq!(host.run(CHECK_MIGRATED), unreachable, "{shell:?}");
+            assert_eq!(host.run(CHECK_MIGRATED_HOOK), unreachable, "{shell:?}");
         }
     }
 }
@@ -81,12 +81,12 @@ fn rollback_lets_brokers_elect_a_controller_at_a_current_epoch() {
     // Columns: the epoch, the controller and the migration state; then the expected epoch and
     // controller.
     let cases = [
-        ("5", KRAFT, state, "12", ""),
-        ("20", KRAFT, state, "20", ""),
+        ("5", KRAFT_ZNODE, state, "12", ""),
+        ("20", KRAFT_ZNODE, state, "20", ""),
         ("5", "", state, "12", ""),
-        ("5", KRAFT, "", "5", ""),
-        ("5", BROKER, "", "5", BROKER),
-        ("5", OLD_BROKER, "", "5", OLD_BROKER),
+        ("5", KRAFT_ZNODE, "", "5", ""),
+        ("5", BROKER_ZNODE, "", "5", BROKER_ZNODE),
+        ("5", OLD_BROKER_ZNODE, "", "5", OLD_BROKER_ZNODE),
         ("5", "", "", "5", ""),
     ];
     for shell in installed_shells() {
@@ -102,7 +102,7 @@ fn rollback_lets_brokers_elect_a_controller_at_a_current_epoch() {
 
             // The second run must change nothing.
             for _ in 0..2 {
-                let (code, last_line) = host.run(ROLL_BACK);
+                let (code, last_line) = host.run(ROLLBACK_HOOK);
                 assert_eq!(code, Some(0), "{case}: {last_line}");
                 let epoch = host.read("config/zk/controller_epoch");
                 assert_eq!(epoch.trim(), epoch_after, "{case}");
@@ -119,20 +119,20 @@ fn rollback_fails_if_the_controller_znode_remains() {
         let state = migration_znode("170");
         let nodes = [
             ("controller_epoch", "5\n"),
-            ("controller", KRAFT),
+            ("controller", KRAFT_ZNODE),
             ("migration", &*state),
         ];
         let host = set_up_zookeeper(&shell, nodes);
         host.write("config/zk/stuck", "");
 
-        let output = host.output(ROLL_BACK);
+        let output = host.output(ROLLBACK_HOOK);
         let message = "ZooKeeper still names a controller that is gone\n";
         assert_eq!(output.code, Some(1), "{shell:?}");
         assert!(output.stdout.starts_with(message), "{shell:?}: {output:?}");
 
         host.write("config/zk/away", "");
         assert_eq!(
-            host.run(ROLL_BACK),
+            host.run(ROLLBACK_HOOK),
             (Some(1), "it does not answer".to_owned())
         );
     }

@@ -134,7 +134,7 @@ fn the_hbase_root_is_created_once_hdfs_is_writable() {
 }
 
 /// A fake HDFS client whose file system holds one file.
-const FILE_SYSTEM: &str = r#"shift
+const FAKE_HDFS_CLIENT: &str = r#"shift
 at=$SDTD_CONFIG/fs
 case "$1 $2" in
   "dfs -put") [ ! -e "$at/full" ] || { echo "no room"; exit 1; }; cat >"$at/file" ;;
@@ -159,7 +159,7 @@ fn the_hdfs_smoke_test_writes_reads_and_removes_a_file() {
     for shell in installed_shells() {
         for (fsck, fault, code, last_line) in cases {
             let host = HookHost::new(&shell);
-            host.write("config/client/run.sh", FILE_SYSTEM);
+            host.write("config/client/run.sh", FAKE_HDFS_CLIENT);
             host.write("config/fs/fsck", fsck);
             host.write(&format!("config/fs/{fault}"), "");
             let expected = (Some(code), last_line.to_owned());

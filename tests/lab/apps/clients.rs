@@ -29,7 +29,7 @@ const APPS: &str = r#"  django:
   report: { from: python, run: "true", schedule: "30 2 * * SAT-SUN", timezone: Asia/Tokyo }
 "#;
 
-const PYTHON: &str = r#"
+const PYTHON_CLIENT: &str = r#"
 import os, dj_database_url, django.conf, psycopg2, sqlalchemy
 QUERY = "select count(*) from items where name % 'bicycles'"
 
@@ -50,7 +50,7 @@ except psycopg2.OperationalError as error:
     assert "permission denied" in str(error), error
 "#;
 
-const JAVASCRIPT: &str = r#"
+const JAVASCRIPT_CLIENT: &str = r#"
 const pool = new (require("pg").Pool)({ connectionString: process.env.DATABASE_URL });
 pool.query("update items set name = name").then((result) => process.exit(result.rowCount ? 0 : 1));
 "#;
@@ -66,12 +66,12 @@ pub fn databases_and_kafka_streams_work_with_security(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = &Cli::new();
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/wordcount");
-    cli.write("python/check.py", PYTHON);
+    cli.write("python/check.py", PYTHON_CLIENT);
     cli.write(
         "python/requirements.txt",
         "django\ndj-database-url\npsycopg2-binary\nsqlalchemy\n",
     );
-    cli.write("node/check.js", JAVASCRIPT);
+    cli.write("node/check.js", JAVASCRIPT_CLIENT);
     cli.write("node/package.json", "{}");
     shell(
         cli,

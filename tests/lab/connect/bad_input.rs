@@ -8,7 +8,7 @@ use crate::support::lab::{Lab, address};
 use super::wait_for_connector;
 
 const WRONG_KEY: &str = "a-key-that-is-wrong";
-const WORKING: &str = r#"
+const WORKING_SERVICES: &str = r#"
 services:
   kafka: { mode: kraft, combined: true, brokers: [pi1] }
   connect: { workers: [pi2] }
@@ -23,7 +23,7 @@ connectors:
     class: HttpSource
     config: { url: "http://10.77.0.3:8100/locked", header.Authorization: "Bearer ${API_KEY}", topic: unlocked }
 "#;
-const FAILING: &str = r#"
+const FAILING_CONNECTORS: &str = r#"
   down: { class: HttpSource, config: { url: "http://10.77.0.3:8101/", topic: answers } }
   slow: { class: HttpSource, config: { url: "http://10.77.0.3:8100/slow", timeout: 1s, topic: answers } }
   html: { class: HttpSource, config: { url: "http://10.77.0.3:8100/html?key=${API_KEY}", topic: answers } }
@@ -37,7 +37,8 @@ pub fn each_failure_is_reported_and_other_connectors_keep_running(lab: &mut Lab)
     let cli = Cli::new();
     std::fs::create_dir(cli.path("api")).unwrap();
     cli.write("api/api.py", include_str!("api.py"));
-    let failing = Inventory::new().with_services(&format!("{WORKING}{FAILING}"));
+    let failing =
+        Inventory::new().with_services(&format!("{WORKING_SERVICES}{FAILING_CONNECTORS}"));
     cli.write_inventory(&failing);
 
     let causes = [
@@ -69,7 +70,7 @@ pub fn each_failure_is_reported_and_other_connectors_keep_running(lab: &mut Lab)
     }
     assert_rest_api_requires_authentication();
 
-    let working = Inventory::new().with_services(WORKING);
+    let working = Inventory::new().with_services(WORKING_SERVICES);
     let inventory = cli.write_inventory(&working.replace("${API_KEY}", "the-right-key"));
     cli.deploy(&inventory).assert_success();
     cli.assert_up_to_date(&inventory);

@@ -5,7 +5,7 @@ use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
 
-use super::{JobCluster, SMALL_BASE, assert_page, build_jar, kill_unit, wait_until};
+use super::{JobCluster, SMALL_BASE_SERVICES, assert_page, build_jar, kill_unit, wait_until};
 
 /// A cluster that can lose any host.
 const SERVICES: &str = "  zookeeper: { servers: [pi1, pi2, pi3] }
@@ -129,7 +129,7 @@ jobs:
 pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
     let flink =
         "  flink: { version: 2.2.1, jobmanagers: [pi1, pi2], taskmanagers: 1, heap: 256M }\n";
-    let cluster = deploy_flink(lab, &format!("{SMALL_BASE}{flink}"));
+    let cluster = deploy_flink(lab, &format!("{SMALL_BASE_SERVICES}{flink}"));
 
     build_jar(&cluster.cli, BOUNDED_JAVA, "/opt/flink/lib");
     cluster.edit(

@@ -17,7 +17,7 @@ use crate::support::lab::{HOSTS, Lab, address};
 use numbers::NumberStream;
 
 /// The services beside the engine, with few processes.
-const SMALL_BASE: &str = "  zookeeper: { servers: [pi3] }\n  kafka: { brokers: [pi3], heap: 256M }\n  hdfs: { namenodes: [pi3], datanodes: [pi3], heap: 256M }\n";
+const SMALL_BASE_SERVICES: &str = "  zookeeper: { servers: [pi3] }\n  kafka: { brokers: [pi3], heap: 256M }\n  hdfs: { namenodes: [pi3], datanodes: [pi3], heap: 256M }\n";
 
 /// A deployed cluster with the job `copy`, and the records that flow through it.
 struct JobCluster {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use super::wait_until;
 
 /// How many records are written in all.
-const RECORDS: usize = 100_000;
+const RECORD_COUNT: usize = 100_000;
 
 /// A record that the job wrote, as `NUMBER,VERSION`, and when the reader got it.
 struct Arrival {
@@ -51,7 +51,8 @@ impl NumberStream {
 
         std::thread::spawn(move || {
             // The zeros fill the buffer of kcat's input sooner.
-            for number in (0..RECORDS).take_while(|number| writeln!(input, "{number:040}").is_ok())
+            for number in
+                (0..RECORD_COUNT).take_while(|number| writeln!(input, "{number:040}").is_ok())
             {
                 written.store(number, Ordering::Relaxed);
                 if !is_ending.load(Ordering::Relaxed) {
@@ -112,9 +113,9 @@ impl NumberStream {
                 .iter()
                 .map(|arrival| arrival.number)
                 .collect();
-            numbers.len() == RECORDS
+            numbers.len() == RECORD_COUNT
         });
-        self.arrivals.lock().unwrap().len() - RECORDS
+        self.arrivals.lock().unwrap().len() - RECORD_COUNT
     }
 }
 

@@ -4,7 +4,7 @@ use crate::support::cli::Cli;
 use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 
-use super::{JobCluster, SMALL_BASE, assert_page, build_jar, kill_unit, wait_until};
+use super::{JobCluster, SMALL_BASE_SERVICES, assert_page, build_jar, kill_unit, wait_until};
 
 /// The same query as `copy.py`, in Java.
 const COPY_JAVA: &str = r#"import org.apache.spark.sql.*;
@@ -148,7 +148,7 @@ pub fn a_project_with_pandas_runs_on_several_hosts(lab: &mut Lab) {
     cli.run(&["lock-requirements", "project/requirements.txt"])
         .assert_success();
     let services = format!(
-        "{SMALL_BASE}  spark: {{ version: 3.5.10, masters: [pi4], workers: [pi4, pi5], history_servers: 0, python: true, heap: 768M, \
+        "{SMALL_BASE_SERVICES}  spark: {{ version: 3.5.10, masters: [pi4], workers: [pi4, pi5], history_servers: 0, python: true, heap: 768M, \
          config: {{ spark.eventLog.enabled: true, spark.eventLog.compress: false }} }}\n"
     );
     let job = "from: project, file: main.py, python: requirements.lock, env: { KAFKA: '${kafka.bootstrap}' }, \
@@ -179,7 +179,7 @@ fn deploy_spark(lab: &mut Lab, keys: &str) -> JobCluster {
     let cli = Cli::new();
     cli.write("copy.py", include_str!("copy.py"));
     let services = format!(
-        "{SMALL_BASE}  spark: {{ {keys}, history_servers: [pi2], python: true, heap: 1536M }}\n"
+        "{SMALL_BASE_SERVICES}  spark: {{ {keys}, history_servers: [pi2], python: true, heap: 1536M }}\n"
     );
     JobCluster::deploy(
         lab,

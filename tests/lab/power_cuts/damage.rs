@@ -6,19 +6,23 @@ use crate::support::dashboard::wait_for;
 use crate::support::lab::Lab;
 
 use super::{
-    BOARDS, KRAFT, TOPIC, ZOOKEEPER, deploy, unwrapped, wait_until_healthy, write_inventory,
+    BOARDS, KRAFT_SERVICES, TOPIC, ZOOKEEPER_SERVICES, deploy, unwrapped, wait_until_healthy,
+    write_inventory,
 };
 
-const STATE: &str = "/var/lib/sdtd/lab";
+const STATE_FOLDER: &str = "/var/lib/sdtd/lab";
 /// Shell functions that damage files.
-const DAMAGE: &str = r#"
+const DAMAGE_FUNCTIONS: &str = r#"
 empty() { for f; do : >"$f"; done; }
 halve() { for f; do truncate -s "$(($(stat -c %s "$f") / 2))" "$f"; done; }
 zero() { for f; do size=$(stat -c %s "$f"); : >"$f"; truncate -s "$size" "$f"; done; }
 "#;
 
 fn damage(lab: &Lab, host: &str, script: &str) {
-    lab.on(host, &format!("set -e{DAMAGE}cd {STATE}; {script}"));
+    lab.on(
+        host,
+        &format!("set -e{DAMAGE_FUNCTIONS}cd {STATE_FOLDER}; {script}"),
+    );
 }
 
 #[track_caller]
@@ -41,7 +45,11 @@ pub fn damaged_files_are_reported_and_repaired(lab: &mut Lab) {
     lab.reset_hosts();
     let before: Vec<_> = BOARDS.iter().map(|host| lab.list_all_paths(host)).collect();
     let cli = Cli::new();
-    let inventory = write_inventory(&cli, &BOARDS, &format!("{ZOOKEEPER}\nsecurity: on"));
+    let inventory = write_inventory(
+        &cli,
+        &BOARDS,
+        &format!("{ZOOKEEPER_SERVICES}\nsecurity: on"),
+    );
     cli.deploy(&inventory).assert_success();
 
     let key = "/etc/kafka/kafka-broker.key.pem";
@@ -91,9 +99,9 @@ pub fn damaged_files_are_reported_and_repaired(lab: &mut Lab) {
 }
 
 pub fn the_record_of_a_single_host_is_rebuilt_from_its_inventory(lab: &mut Lab) {
-    let services = KRAFT.replace("brokers: 3", "brokers: 1");
+    let services = KRAFT_SERVICES.replace("brokers: 3", "brokers: 1");
     let cli = deploy(lab, &BOARDS[..1], &services);
-    let record = lab.on("pi1", &format!("cat {STATE}/record.json"));
+    let record = lab.on("pi1", &format!("cat {STATE_FOLDER}/record.json"));
     damage(lab, "pi1", "zero record.json");
     let status = unwrapped(&cli.run(&["status"]).assert_code(4).combined());
     assert_has(&status, &["record.json", "no host has a copy"]);
@@ -108,7 +116,10 @@ pub fn the_record_of_a_single_host_is_rebuilt_from_its_inventory(lab: &mut Lab) 
 
     let inventory = write_inventory(&cli, &BOARDS[..1], &services);
     cli.deploy(&inventory).assert_success();
-    assert_eq!(lab.on("pi1", &format!("cat {STATE}/record.json")), record);
+    assert_eq!(
+        lab.on("pi1", &format!("cat {STATE_FOLDER}/record.json")),
+        record
+    );
 }
 
 /// Damages an instance so that it can't start, and follows the advice of `status`.
@@ -133,7 +144,7 @@ pub(super) fn rebuild(lab: &Lab, cli: &Cli, instance: &str, script: &str, log_li
 }
 
 pub fn a_crashing_instance_is_reported_and_reinitialized(lab: &mut Lab) {
-    let cli = deploy(lab, &BOARDS, ZOOKEEPER);
+    let cli = deploy(lab, &BOARDS, ZOOKEEPER_SERVICES);
     run_with_timeout(
         &mut cli.shell(&format!("seq 999 | sdtd produce {TOPIC}")),
         60,

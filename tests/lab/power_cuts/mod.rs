@@ -13,8 +13,8 @@ use crate::support::lab::{Lab, address, ssh_config};
 
 /// The hosts of most of these tests.
 const BOARDS: [&str; 3] = ["pi1", "pi2", "pi3"];
-const ZOOKEEPER: &str = "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }";
-const KRAFT: &str = "kafka: { mode: kraft, combined: true, brokers: 3 }";
+const ZOOKEEPER_SERVICES: &str = "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }";
+const KRAFT_SERVICES: &str = "kafka: { mode: kraft, combined: true, brokers: 3 }";
 const TOPIC: &str = "events";
 /// The seconds that a cluster may take to come back by itself.
 const RECOVERY_TIMEOUT: u64 = 300;

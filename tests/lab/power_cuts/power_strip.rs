@@ -18,8 +18,8 @@ use crate::support::random::seeded_rng;
 
 use super::damage::rebuild;
 use super::{
-    BOARDS, KRAFT, TOPIC, ZOOKEEPER, boot_and_check_canaries, deploy, wait_until_healthy,
-    write_canaries,
+    BOARDS, KRAFT_SERVICES, TOPIC, ZOOKEEPER_SERVICES, boot_and_check_canaries, deploy,
+    wait_until_healthy, write_canaries,
 };
 
 /// The pause between two writes of a client.
@@ -27,9 +27,9 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// How many lines a client must have printed before a cut; nearly each is an acknowledgement.
 const MIN_CLIENT_LINES: usize = 150;
 /// Flushes every message to disk: the setting of `docs/concepts/data-loss.md`.
-const DURABLE: &str = "brokers: 3, config: { log.flush.interval.messages: 1 }";
+const DURABLE_BROKERS: &str = "brokers: 3, config: { log.flush.interval.messages: 1 }";
 /// Behaves like upstream's default, which leaves flushing to the kernel's writeback.
-const NEVER_FLUSHES: &str = "config: { log.flush.interval.ms: 3600000 }";
+const NO_FLUSH_CONFIG: &str = "config: { log.flush.interval.ms: 3600000 }";
 /// A DataNode syncs a block and its checksums one after the other. After a cut between the two, it
 /// drops the last chunk of 512 bytes, with the acknowledged entries of HBase's WAL in it.
 const MAX_ROWS_PER_CHUNK: u64 = 6;
@@ -109,7 +109,11 @@ fn cut_under_kcat(lab: &mut Lab, cli: &Cli, hosts: &[&str], duration: Duration) 
 }
 
 fn cut_ten_times(lab: &mut Lab, services: &str) {
-    let cli = deploy(lab, &BOARDS, &services.replace("brokers: 3", DURABLE));
+    let cli = deploy(
+        lab,
+        &BOARDS,
+        &services.replace("brokers: 3", DURABLE_BROKERS),
+    );
     let mut rng = seeded_rng();
     for round in 1..=10 {
         let duration = Duration::from_millis(rng.u64(3000..6000));
@@ -129,15 +133,15 @@ fn cut_ten_times(lab: &mut Lab, services: &str) {
 }
 
 pub fn flushing_every_message_loses_none_with_zookeeper(lab: &mut Lab) {
-    cut_ten_times(lab, ZOOKEEPER);
+    cut_ten_times(lab, ZOOKEEPER_SERVICES);
 }
 
 pub fn flushing_every_message_loses_none_with_kraft(lab: &mut Lab) {
-    cut_ten_times(lab, KRAFT);
+    cut_ten_times(lab, KRAFT_SERVICES);
 }
 
 pub fn default_flush_interval_loses_a_few_seconds_and_status_warns(lab: &mut Lab) {
-    let cli = deploy(lab, &BOARDS, ZOOKEEPER);
+    let cli = deploy(lab, &BOARDS, ZOOKEEPER_SERVICES);
     // `status` must not warn after a cut of a single host, nor after a cut that follows a clean
     // stop.
     lab.run(&["unplug", "pi2"]);
@@ -168,7 +172,7 @@ pub fn default_flush_interval_loses_a_few_seconds_and_status_warns(lab: &mut Lab
 /// protocol reveals the truncation.
 pub fn consumers_rewind_after_log_truncation(lab: &mut Lab) {
     let services =
-        format!("zookeeper: {{ servers: 1 }}\n  kafka: {{ brokers: 1, {NEVER_FLUSHES} }}");
+        format!("zookeeper: {{ servers: 1 }}\n  kafka: {{ brokers: 1, {NO_FLUSH_CONFIG} }}");
     let hosts = &BOARDS[..1];
     let cli = deploy(lab, hosts, &services);
     let shell = |script: &str| run_with_timeout(&mut cli.shell(script), 120).assert_success();
@@ -352,7 +356,7 @@ pub fn the_bikes_example_has_a_row_for_every_message(lab: &mut Lab) {
     for round in 0..3 {
         if round == 2 {
             // The worst case: the log grows past the group's offset before the sink reads again.
-            let changed = text.replace("brokers: 1", &format!("brokers: 1, {NEVER_FLUSHES}"));
+            let changed = text.replace("brokers: 1", &format!("brokers: 1, {NO_FLUSH_CONFIG}"));
             cli.write_inventory(&changed);
             cli.run(&["deploy", "--yes", "--accept-unavailable"])
                 .assert_success();

@@ -9,7 +9,7 @@ use crate::support::harness::{is_exhaustive, report_progress};
 use crate::support::lab::Lab;
 use crate::support::random::seeded_rng;
 
-use super::{BOARDS, KRAFT, TOPIC, ZOOKEEPER, write_inventory};
+use super::{BOARDS, KRAFT_SERVICES, TOPIC, ZOOKEEPER_SERVICES, write_inventory};
 
 const HOSTS: [&str; 4] = ["pi1", "pi2", "pi3", "pi4"];
 /// The seconds that a run may take to notice that its hosts have rebooted.
@@ -100,14 +100,14 @@ impl<'a> Trial<'a> {
 
 /// For each kind of run: the output that marks its first change, and how many milliseconds the rest
 /// of the run takes on two cores.
-const FIRST_DEPLOY: (&str, u64) = ("prepare hosts", 15_000);
-const ROLL: (&str, u64) = ("restart kafka", 15_000);
-const SCALING: (&str, u64) = ("Applying", 7_000);
-const RESTORE: (&str, u64) = ("Restoring", 3_000);
+const FIRST_DEPLOY_WINDOW: (&str, u64) = ("prepare hosts", 15_000);
+const ROLL_WINDOW: (&str, u64) = ("restart kafka", 15_000);
+const SCALING_WINDOW: (&str, u64) = ("Applying", 7_000);
+const RESTORE_WINDOW: (&str, u64) = ("Restoring", 3_000);
 
 pub fn a_first_deploy_resumes_after_all_hosts_lose_power(lab: &mut Lab) {
-    let mut trial = Trial::begin(lab, &BOARDS, ZOOKEEPER);
-    trial.cut_at_random(&["deploy"], &BOARDS, FIRST_DEPLOY, &mut seeded_rng());
+    let mut trial = Trial::begin(lab, &BOARDS, ZOOKEEPER_SERVICES);
+    trial.cut_at_random(&["deploy"], &BOARDS, FIRST_DEPLOY_WINDOW, &mut seeded_rng());
 
     // The list of data folders is among the last files of a deploy.
     trial.lab.run(&[&["unplug"], &BOARDS[..]].concat());
@@ -145,17 +145,17 @@ pub fn zookeeper_forms_its_ensemble_after_a_power_cut_at_first_start(lab: &mut L
 pub fn first_deploys_continue_after_cuts_at_random_moments(lab: &mut Lab) {
     let mut rng = seeded_rng();
     for round in 0..if is_exhaustive() { 16 } else { 4 } {
-        let services = [KRAFT, ZOOKEEPER][round / 2 % 2];
+        let services = [KRAFT_SERVICES, ZOOKEEPER_SERVICES][round / 2 % 2];
         let victims = [&BOARDS[..], &BOARDS[1..2]][round % 2];
         let mut trial = Trial::begin(lab, &BOARDS, services);
-        trial.cut_at_random(&["deploy"], victims, FIRST_DEPLOY, &mut rng);
+        trial.cut_at_random(&["deploy"], victims, FIRST_DEPLOY_WINDOW, &mut rng);
         trial.destroy();
     }
 }
 
 pub fn a_roll_a_scaling_and_a_restore_continue_after_cuts(lab: &mut Lab) {
     let mut rng = seeded_rng();
-    let mut trial = Trial::begin(lab, &HOSTS, ZOOKEEPER);
+    let mut trial = Trial::begin(lab, &HOSTS, ZOOKEEPER_SERVICES);
     trial.cli.run(&["deploy", "--yes"]).assert_success();
     let fill = format!("seq 200000 | sdtd produce {TOPIC} && sdtd backup --to backups --yes");
     run_with_timeout(&mut trial.cli.shell(&fill), 300).assert_success();
@@ -165,16 +165,21 @@ pub fn a_roll_a_scaling_and_a_restore_continue_after_cuts(lab: &mut Lab) {
         write_inventory(
             &trial.cli,
             &HOSTS,
-            &ZOOKEEPER.replace("brokers: 3", &config),
+            &ZOOKEEPER_SERVICES.replace("brokers: 3", &config),
         );
-        trial.cut_at_random(&["deploy"], victims, ROLL, &mut rng);
+        trial.cut_at_random(&["deploy"], victims, ROLL_WINDOW, &mut rng);
     }
     for (brokers, victims) in [("4", &HOSTS[..]), ("3", &HOSTS[1..2])] {
-        trial.cut_at_random(&["scale", "--brokers", brokers], victims, SCALING, &mut rng);
+        trial.cut_at_random(
+            &["scale", "--brokers", brokers],
+            victims,
+            SCALING_WINDOW,
+            &mut rng,
+        );
     }
     for victims in [&HOSTS[..], &HOSTS[1..2]] {
         let restore = ["restore", "--from", "backups", "--replace"];
-        trial.cut_at_random(&restore, victims, RESTORE, &mut rng);
+        trial.cut_at_random(&restore, victims, RESTORE_WINDOW, &mut rng);
     }
 
     // "Restored" means that the messages are on the disks.

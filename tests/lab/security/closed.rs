@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use crate::support::lab::Lab;
 use crate::support::load::slack;
 
-use super::cluster::{SECRETS, SecuredCluster, USERS};
+use super::cluster::{SECRETS_FILE, SecuredCluster, USERS};
 use super::leaks::{ProcessWatch, assert_no_leaks};
 use super::programs::{
     ShopProgram, assert_kcat_is_refused, assert_printed_settings_work, run_kcat,
@@ -15,8 +15,8 @@ use super::programs::{
 /// A password set by the operator, with characters that each client's configuration must escape.
 const GIVEN_PASSWORD: &str = r#"planted"=;$pass#word"#;
 /// The codes of a refused client, and of a login that the inventory does not list.
-const REFUSED: &str = "SDTD-SECURITY-07";
-const UNKNOWN_LOGIN: &str = "SDTD-SECURITY-08";
+const CLIENT_REFUSED_CODE: &str = "SDTD-SECURITY-07";
+const UNKNOWN_LOGIN_CODE: &str = "SDTD-SECURITY-08";
 
 pub fn only_authenticated_users_connect_and_no_secret_leaks(lab: &mut Lab) {
     let cluster = prepare_cluster(lab);
@@ -56,7 +56,7 @@ fn prepare_cluster(lab: &mut Lab) -> SecuredCluster {
     let cluster = SecuredCluster::new(lab, &keys);
 
     let secrets = format!("passwords: {{ shop: '{GIVEN_PASSWORD}' }}\n");
-    let path = cluster.cli.write(SECRETS, &secrets);
+    let path = cluster.cli.write(SECRETS_FILE, &secrets);
     let refused = cluster.try_run("deploy").assert_code(2);
     refused.assert_contains(&["SDTD-SECURITY-04"]);
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
@@ -78,28 +78,28 @@ fn assert_refusals_are_explained(cluster: &SecuredCluster) {
         cluster
             .try_run(forbidden)
             .assert_code(1)
-            .assert_contains(&[REFUSED, "users:"]);
+            .assert_contains(&[CLIENT_REFUSED_CODE, "users:"]);
     }
     let wrong = cluster
         .client_settings("shop", "kcat")
         .replace("planted", "guessed");
     assert_kcat_is_refused(cluster, &wrong, "invalid credentials");
     cluster.run("status").assert_contains(&[
-        REFUSED,
+        CLIENT_REFUSED_CODE,
         "10.77.0.254 has a wrong name or password",
         "may not",
     ]);
 
-    cluster.edit(SECRETS, "planted", "changed");
+    cluster.edit(SECRETS_FILE, "planted", "changed");
     cluster
         .try_run("consume shop-notes --user shop")
         .assert_code(1)
-        .assert_contains(&[REFUSED]);
+        .assert_contains(&[CLIENT_REFUSED_CODE]);
     cluster
         .try_run("plan --check")
         .assert_code(10)
         .assert_contains(&["login shop"]);
-    cluster.edit(SECRETS, "changed", "planted");
+    cluster.edit(SECRETS_FILE, "changed", "planted");
 
     cluster.edit("inventory.yaml", "security: on\n", "");
     cluster.edit("inventory.yaml", USERS, "");
@@ -137,9 +137,13 @@ fn rotate_password(cluster: &SecuredCluster, program: &mut ShopProgram) {
     program.reconnect(&cluster.client_settings("shop-2", "python"));
     cluster.try_run("users delete shop").assert_code(2);
     cluster.edit("inventory.yaml", "[shop, shop-2]", "[shop-2]");
-    assert!(cluster.status_codes().contains(&UNKNOWN_LOGIN.to_owned()));
+    assert!(
+        cluster
+            .status_codes()
+            .contains(&UNKNOWN_LOGIN_CODE.to_owned())
+    );
     run_kcat(cluster, &old, "kcat -L").assert_success();
     cluster.run("users delete shop");
     run_kcat(cluster, &old, "kcat -L -m 3").assert_code(1);
-    assert!(!cluster.read(SECRETS).contains("planted"));
+    assert!(!cluster.read(SECRETS_FILE).contains("planted"));
 }

@@ -25,7 +25,7 @@ const QUICK_BROKERS: &str = "kafka: { jvm: [-XX:TieredStopAtLevel=1], heap: 256M
 /// A user whose programs write and read, and one that may only read.
 pub const USERS: &str = "users:\n  shop: { read: [shop-*], write: [shop-*], groups: [shop-*] }\n  reports: { read: [shop-notes] }\n";
 /// The secrets file, in the home of the [`Cli`].
-pub const SECRETS: &str = "lab.secrets.yaml";
+pub const SECRETS_FILE: &str = "lab.secrets.yaml";
 
 /// A deployed cluster, and all that sdtd has printed about it.
 pub struct SecuredCluster {
@@ -111,7 +111,7 @@ impl SecuredCluster {
 
     /// Returns the operator's secrets.
     pub fn secrets(&self) -> ClusterSecrets {
-        serde_yaml::from_str(&self.read(SECRETS)).unwrap()
+        serde_yaml::from_str(&self.read(SECRETS_FILE)).unwrap()
     }
 
     /// Returns what `sdtd users show` prints for a login and a kind of client.

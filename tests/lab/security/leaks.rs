@@ -11,7 +11,7 @@ use crate::support::cli::{path_str, run_with_timeout};
 use crate::support::harness::report_progress;
 use crate::support::lab::{HOSTS, Lab, ssh_config};
 
-use super::cluster::{SECRETS, SecuredCluster};
+use super::cluster::{SECRETS_FILE, SecuredCluster};
 
 /// Collects the arguments of all processes of this machine, which include those of the lab's hosts.
 pub struct ProcessWatch {
@@ -80,7 +80,7 @@ pub fn assert_no_leaks(cluster: &SecuredCluster, lab: &Lab, processes: ProcessWa
 
     let script = "gunzip support.tar.gz; grep -rlaF -f client-patterns --exclude='client-*' .";
     let found = run_with_timeout(&mut cli.shell(script), 120).stdout;
-    assert_eq!(found, format!("./{SECRETS}\n"));
+    assert_eq!(found, format!("./{SECRETS_FILE}\n"));
 
     for host in HOSTS {
         let script = "cat >/run/patterns; journalctl --no-pager >/tmp/journal.txt

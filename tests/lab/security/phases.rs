@@ -5,11 +5,11 @@ use crate::support::lab::{HOSTS, Lab};
 
 use super::cluster::{SecuredCluster, USERS};
 use super::leaks::{ProcessWatch, assert_no_leaks};
-use super::programs::{PLAINTEXT, ShopProgram, assert_printed_settings_work};
+use super::programs::{PLAINTEXT_SETTINGS, ShopProgram, assert_printed_settings_work};
 
 /// The codes of the notes on an unfinished switch, and on clients that use plaintext.
-const UNFINISHED: &str = "SDTD-SECURITY-02";
-const PLAINTEXT_CLIENTS: &str = "SDTD-SECURITY-09";
+const UNFINISHED_SWITCH_CODE: &str = "SDTD-SECURITY-02";
+const PLAINTEXT_CLIENTS_CODE: &str = "SDTD-SECURITY-09";
 
 /// Kafka 3.9 with ZooKeeper.
 pub fn security_is_switched_with_zookeeper(lab: &mut Lab) {
@@ -55,14 +55,17 @@ fn switch_on_and_off(lab: &mut Lab, services: &str) {
     // All ports must respond now, or their refusal later would prove nothing.
     let tried = cluster.try_all_ports(lab);
     assert!(tried.values().all(Option::is_some), "{tried:?}");
-    let mut program = ShopProgram::start(&cluster, PLAINTEXT);
+    let mut program = ShopProgram::start(&cluster, PLAINTEXT_SETTINGS);
 
     cluster.change_with_kills(lab, "security on", &["open", "moved"]);
     cluster.edit("inventory.yaml", "topics:", &format!("{USERS}topics:"));
     cluster.change("deploy");
-    assert_eq!(cluster.status_codes(), [UNFINISHED, PLAINTEXT_CLIENTS]);
+    assert_eq!(
+        cluster.status_codes(),
+        [UNFINISHED_SWITCH_CODE, PLAINTEXT_CLIENTS_CODE]
+    );
     program.reconnect(&cluster.client_settings("shop", "python"));
-    assert_eq!(cluster.status_codes(), [UNFINISHED]);
+    assert_eq!(cluster.status_codes(), [UNFINISHED_SWITCH_CODE]);
 
     cluster.change_with_kills(lab, "security on --finalize", &["closed"]);
     assert_eq!(cluster.status_codes(), [""; 0]);
@@ -72,7 +75,7 @@ fn switch_on_and_off(lab: &mut Lab, services: &str) {
     assert_no_leaks(&cluster, lab, processes);
 
     cluster.change_with_kills(lab, "security off", &["moved", "open"]);
-    program.reconnect(PLAINTEXT);
+    program.reconnect(PLAINTEXT_SETTINGS);
     cluster.change_with_kills(lab, "security off --finalize", &["plain"]);
     program.finish();
     cluster.run("verify");

@@ -15,7 +15,7 @@ use crate::support::lab::Lab;
 use super::cluster::SecuredCluster;
 
 /// The settings of the Python program without security.
-pub const PLAINTEXT: &str =
+pub const PLAINTEXT_SETTINGS: &str =
     "settings = {'bootstrap.servers': '10.77.0.1:9092,10.77.0.2:9092,10.77.0.4:9092'}";
 
 /// Installs `confluent-kafka` unless it is there, and returns its folder.

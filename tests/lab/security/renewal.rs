@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::support::cli::run_with_timeout;
 use crate::support::lab::Lab;
 
-use super::cluster::{SECRETS, SecuredCluster, USERS, forge_certificate};
+use super::cluster::{SECRETS_FILE, SecuredCluster, USERS, forge_certificate};
 use super::leaks::{ProcessWatch, assert_no_leaks};
 use super::programs::{ShopProgram, assert_kcat_is_refused};
 
@@ -125,7 +125,7 @@ fn repair_foreign_certificate(cluster: &SecuredCluster, lab: &Lab) {
 /// its messages.
 fn recover_from_lost_key(cluster: &SecuredCluster) {
     let messages = cluster.run("consume shop-orders").stdout.lines().count();
-    std::fs::remove_file(cluster.cli.path(SECRETS)).unwrap();
+    std::fs::remove_file(cluster.cli.path(SECRETS_FILE)).unwrap();
 
     for command in ["status", "deploy", "topics list", "security replace-ca"] {
         let output = cluster

@@ -11,7 +11,7 @@ use super::{assert_reachable, inventory, run};
 /// Preinstalled packages. Installing them through this machine would take most of the test's time.
 const PACKAGES: &str = "nftables,haproxy,python3";
 
-const ENGINES: &str = "firewall: { allow: { all: [10.77.0.254], zeppelin: [10.77.0.5] } }
+const ENGINE_SERVICES: &str = "firewall: { allow: { all: [10.77.0.254], zeppelin: [10.77.0.5] } }
 x: &quick [-XX:TieredStopAtLevel=1]
 services:
   zookeeper: { servers: [pi1], heap: 96M }
@@ -23,7 +23,7 @@ services:
   haproxy: { on: [pi1] }
 ";
 
-const STORES: &str = "firewall: { allow: { all: [10.77.0.254], site: [10.77.0.0/24] } }
+const STORAGE_SERVICES: &str = "firewall: { allow: { all: [10.77.0.254], site: [10.77.0.0/24] } }
 security: on
 users: { telegraf: { read: [points], groups: [telegraf-*] } }
 topics: { points: { partitions: 1, replication: 1 } }
@@ -68,7 +68,7 @@ question()
 pub fn engines_reject_unauthenticated_and_cross_origin_requests(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(PACKAGES);
     let cli = Cli::new();
-    cli.write_inventory(&inventory(3, ENGINES));
+    cli.write_inventory(&inventory(3, ENGINE_SERVICES));
     run(&cli, "deploy").assert_contains(&["anyone at 10.77.0.254 can run programs through spark"]);
 
     assert_units_are_hardened(lab);
@@ -113,7 +113,10 @@ pub fn stores_are_firewalled_and_require_authentication(lab: &mut Lab) {
         umask 077; echo 'passwords: { telegraf: telegraf-password }' >lab.secrets.yaml";
     run_with_timeout(&mut cli.shell(files), 120).assert_success();
     cli.write("dags/question.py", DAG);
-    cli.write_inventory(&inventory(3, &STORES.replace("PACKAGE", grafana::SETTING)));
+    cli.write_inventory(&inventory(
+        3,
+        &STORAGE_SERVICES.replace("PACKAGE", grafana::PACKAGE_SETTING),
+    ));
     run(&cli, "deploy --patience 3");
     run(&cli, "security status").assert_contains(&[
         "anyone on this network can take over the floating address",

@@ -9,7 +9,7 @@ use crate::support::dashboard::wait_for;
 const PRELUDE: &str = r#"sql() { PGPASSWORD=$(sdtd secret postgresql database_password) psql -qAt -h $N1 -U app app -c "$1"; }"#;
 
 /// The API server. It logs each request as a line in `$APP_DATA/requests`.
-const API: &str = r#"
+const API_SERVER_SOURCE: &str = r#"
 import json, os
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -72,7 +72,7 @@ fn wait_for_state(bench: &Bench, name: &str, state: &str) -> Value {
 pub fn no_element_is_silently_lost_or_changed() {
     let bench = Bench::new(PRELUDE);
     make_home_traversable(&bench.cli);
-    bench.cli.write("api/api.py", API);
+    bench.cli.write("api/api.py", API_SERVER_SOURCE);
     let _cluster = bench.deploy(&write_connectors(&bench, ""));
     bench.run_cases(cases![
         json_lines_in_latin_1_fill_columns_with_dots_and_dates,

@@ -14,7 +14,7 @@ services:
   zookeeper: { servers: [n1], heap: 64M, jvm: *quick }
   hdfs: { namenodes: [n1], datanodes: [n1], heap: 128M, jvm: *quick,
     config: { dfs.namenode.checkpoint.txns: 100, dfs.namenode.checkpoint.check.period: 90 } }";
-const HBASE: &str = "masters: [n1], regionservers: [n1], heap: 256M, jvm: *quick";
+const HBASE_OPTIONS: &str = "masters: [n1], regionservers: [n1], heap: 256M, jvm: *quick";
 
 /// `tables` is HBase's Java client, and `rest PATH ARGUMENT…` is curl at the REST server.
 /// `damage BYTES` overwrites a part of the only block of that size.
@@ -35,7 +35,7 @@ fn hadoop_bench() -> Bench {
 pub fn files_and_tables_are_restored_and_corruption_is_reported() {
     let bench = hadoop_bench();
     let _cluster = bench.deploy(&format!(
-        "{ZOOKEEPER_AND_HDFS}\n  hbase: {{ {HBASE} }}\n  hbase-gateway: {{ thrift: [n1], rest: [n1], jvm: *quick }}"
+        "{ZOOKEEPER_AND_HDFS}\n  hbase: {{ {HBASE_OPTIONS} }}\n  hbase-gateway: {{ thrift: [n1], rest: [n1], jvm: *quick }}"
     ));
     bench.run_cases(cases![
         a_file_keeps_its_block_size,
@@ -124,7 +124,7 @@ fn a_single_namenode_writes_checkpoints(bench: &Bench) {
 
 pub fn random_tables_round_trip_to_another_host() {
     let [source, target] = [hadoop_bench(), hadoop_bench()];
-    let services = format!("{ZOOKEEPER_AND_HDFS}\n  hbase: {{ {HBASE} }}");
+    let services = format!("{ZOOKEEPER_AND_HDFS}\n  hbase: {{ {HBASE_OPTIONS} }}");
     let _source = source.deploy(&services);
     let _target = target.deploy(&services);
 

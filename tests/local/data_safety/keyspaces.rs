@@ -84,7 +84,8 @@ END
     bench.output("sdtd restore --from bk --replace --yes");
 
     bench.output("cql <queries | diff before -");
-    let leftovers = "echo 'select id from a.empty' | cql; find $(data n1) -path '*/snapshots/*' -o -name restoring";
+    let leftovers = "echo 'select id from a.empty' | cql; sdtd backup --to again >/dev/null
+        find $(data n1) -path '*/snapshots/*' -o -name restoring -o -name 'sdtd_staged_*'";
     assert_eq!(bench.output(leftovers), "");
 }
 

@@ -7,7 +7,7 @@ use crate::support::dashboard::wait_for;
 use super::workbench::{Workbench, run_cases};
 
 const SPARK: &str = "  spark: { masters: 1, workers: 1, python: true, heap: 1536M }\n";
-const JOB: &str = "file: job.py, args: ['${kafka.bootstrap}']";
+const JOB_OPTIONS: &str = "file: job.py, args: ['${kafka.bootstrap}']";
 
 /// The beginning of each program. `read` and `write` use the case's topics.
 const PRELUDE: &str = r#"import os, sys, time
@@ -23,7 +23,7 @@ def write(stream, topic):
 fn write_program(bench: &Workbench<'_>, code: &str) {
     let end = "spark.streams.awaitAnyTermination()";
     bench.write("job.py", &format!("{PRELUDE}{code}\n{end}\n"));
-    bench.set_job(JOB);
+    bench.set_job(JOB_OPTIONS);
 }
 
 pub fn no_edit_loses_repeats_or_misroutes_messages() {

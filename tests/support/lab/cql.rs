@@ -16,7 +16,7 @@ use super::{HOSTS, address};
 use crate::support::harness::report_progress;
 use crate::support::load::{ROLL_PAUSE_MS, assert_pause_within};
 
-const PORT: u16 = 9042;
+const CQL_PORT: u16 = 9042;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a request is made before it counts as failed: twice on each host.
@@ -28,10 +28,10 @@ const ROW_PAUSE: Duration = Duration::from_millis(20);
 const PARTITIONS: u64 = 16;
 
 /// The protocol's opcodes, and the code of the consistency level `QUORUM`.
-const ERROR: u8 = 0x00;
-const STARTUP: u8 = 0x01;
-const QUERY: u8 = 0x07;
-const AUTH_RESPONSE: u8 = 0x0f;
+const OPCODE_ERROR: u8 = 0x00;
+const OPCODE_STARTUP: u8 = 0x01;
+const OPCODE_QUERY: u8 = 0x07;
+const OPCODE_AUTH_RESPONSE: u8 = 0x0f;
 const QUORUM: u16 = 0x0004;
 
 const SCHEMA: [&str; 2] = [
@@ -44,17 +44,20 @@ struct Connection(TcpStream);
 
 impl Connection {
     fn open(host: &str) -> io::Result<Self> {
-        let server = format!("{}:{PORT}", address(host));
+        let server = format!("{}:{CQL_PORT}", address(host));
         let server: SocketAddr = server.parse().unwrap();
         let stream = TcpStream::connect_timeout(&server, CONNECT_TIMEOUT)?;
         stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         stream.set_nodelay(true)?;
         let mut connection = Self(stream);
         let authenticator =
-            connection.request(STARTUP, b"\x00\x01\x00\x0bCQL_VERSION\x00\x053.0.0")?;
+            connection.request(OPCODE_STARTUP, b"\x00\x01\x00\x0bCQL_VERSION\x00\x053.0.0")?;
         if !authenticator.is_empty() {
             let login = b"\0admin\0rows-password";
-            connection.request(AUTH_RESPONSE, &[&length_prefix(login)[..], login].concat())?;
+            connection.request(
+                OPCODE_AUTH_RESPONSE,
+                &[&length_prefix(login)[..], login].concat(),
+            )?;
         }
         Ok(connection)
     }
@@ -73,7 +76,7 @@ impl Connection {
         let mut response = vec![0; length];
         self.0.read_exact(&mut response)?;
 
-        if response_opcode == ERROR {
+        if response_opcode == OPCODE_ERROR {
             // The message follows the error code and its own length.
             let text = response.get(6..).unwrap_or_default();
             return Err(io::Error::other(String::from_utf8_lossy(text).into_owned()));
@@ -87,7 +90,7 @@ impl Connection {
         body.extend(statement.as_bytes());
         body.extend(QUORUM.to_be_bytes());
         body.push(0);
-        self.request(QUERY, &body)
+        self.request(OPCODE_QUERY, &body)
     }
 }
 

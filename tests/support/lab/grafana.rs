@@ -7,9 +7,9 @@ use crate::support::dashboard::send_request;
 /// The packages that the stand-in needs on its hosts.
 pub const PACKAGES: &str = "python3,python3-psycopg2,python3-yaml";
 /// The setting of `grafana` that installs the stand-in.
-pub const SETTING: &str = "package: ./grafana-stand-in.tar.gz";
+pub const PACKAGE_SETTING: &str = "package: ./grafana-stand-in.tar.gz";
 
-/// Writes the archive of [`SETTING`] beside the inventory.
+/// Writes the archive of [`PACKAGE_SETTING`] beside the inventory.
 pub fn write_archive(cli: &Cli) {
     let program = include_str!("../../fixtures/grafana/stand_in.py");
     cli.write("stand-in/bin/grafana", program);

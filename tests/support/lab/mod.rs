@@ -34,7 +34,7 @@ pub const ZOOKEEPER_HOSTS: [&str; 3] = ["pi1", "pi2", "pi3"];
 pub const DEFAULT_CLUSTER: &str = "default";
 
 /// The exit code of `lab/lab` on a machine that can't run it.
-const CANNOT_RUN: i32 = 77;
+const EXIT_CANNOT_RUN: i32 = 77;
 
 /// The lab of this process, once a test has needed it.
 static LAB: Mutex<Option<Lab>> = Mutex::new(None);
@@ -141,7 +141,7 @@ fn tests_marker() -> PathBuf {
 impl Lab {
     fn start() -> Self {
         let base = run_lab_script(&["base"]);
-        if base.code == Some(CANNOT_RUN) {
+        if base.code == Some(EXIT_CANNOT_RUN) {
             skip(base.combined().trim_start_matches("lab: skipped: "));
         }
         base.assert_success();
@@ -170,7 +170,7 @@ impl Lab {
         File::create(tests_marker()).unwrap();
 
         let up = run_lab_script(&[&["up"], options].concat());
-        if up.code == Some(CANNOT_RUN) {
+        if up.code == Some(EXIT_CANNOT_RUN) {
             skip(&up.combined());
         }
         up.assert_success();

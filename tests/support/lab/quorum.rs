@@ -23,8 +23,8 @@ const STALE_AFTER_MICROS: u64 = 2_000_000;
 const UNIT: &str = "zookeeper-server";
 /// The journal's message ids for a unit that is stopping, and one that has started
 /// (sd-messages(3)).
-const STOPPING: &str = "de5b426a63be47a7b6ac3eaac82e2f6f";
-const STARTED: &str = "39f53479d3a045ac8e11786248231fbf";
+const UNIT_STOPPING_ID: &str = "de5b426a63be47a7b6ac3eaac82e2f6f";
+const UNIT_STARTED_ID: &str = "39f53479d3a045ac8e11786248231fbf";
 
 /// A server's level of availability. A test names the minimum level that all other voters must
 /// have when a voter is stopped.
@@ -287,14 +287,14 @@ fn poll_server(host: &str) -> QuorumExpectation {
 fn read_unit_events(lab: &Lab, host: &str, since: u64) -> Vec<Entry> {
     let seconds = since / 1_000_000;
     let journal = lab.on(host, &format!(
-        "journalctl -q -o json --output-fields=MESSAGE_ID,UNIT --since @{seconds} MESSAGE_ID={STOPPING} + MESSAGE_ID={STARTED}"
+        "journalctl -q -o json --output-fields=MESSAGE_ID,UNIT --since @{seconds} MESSAGE_ID={UNIT_STOPPING_ID} + MESSAGE_ID={UNIT_STARTED_ID}"
     ));
 
     let entry = |line: &str| {
         let value: serde_json::Value = serde_json::from_str(line).unwrap();
         let at = value["__REALTIME_TIMESTAMP"].as_str()?.parse().ok()?;
         let ours = value["UNIT"] == format!("{UNIT}.service") && at >= since;
-        let event = if value["MESSAGE_ID"] == STOPPING {
+        let event = if value["MESSAGE_ID"] == UNIT_STOPPING_ID {
             ServerEvent::Stopped
         } else {
             ServerEvent::Started

@@ -15,7 +15,7 @@ use super::Simulator;
 use super::services::SimulatedServices;
 
 /// Kafka's defaults.
-const DEFAULTS: [(&str, &str); 3] = [
+const BROKER_DEFAULTS: [(&str, &str); 3] = [
     ("num.io.threads", "8"),
     ("log.retention.hours", "168"),
     ("message.max.bytes", "1048588"),
@@ -84,7 +84,7 @@ fn current_settings(
 
     let setting_of = |key: &DynamicKey| {
         let name = key.key.as_str();
-        let default = DEFAULTS.iter().find(|(key, _)| *key == name);
+        let default = BROKER_DEFAULTS.iter().find(|(key, _)| *key == name);
         let values = [
             (
                 ConfigSource::Broker,

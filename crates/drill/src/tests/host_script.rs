@@ -26,7 +26,7 @@ fn call(test: &ShellTest, call: &str) -> ScriptOutput {
 
 /// A fake `systemctl` that reads a unit's PID from the file `pid-UNIT`. A unit is active if that
 /// file exists.
-const SYSTEMCTL: &str = "cd \"${0%/*}\" || exit\nfor last; do :; done\nunit=${last%.service}\n\
+const FAKE_SYSTEMCTL: &str = "cd \"${0%/*}\" || exit\nfor last; do :; done\nunit=${last%.service}\n\
     case $1 in\n  show) cat \"pid-$unit\" 2>/dev/null || echo 0 ;;\n\
     is-active) [ -e \"pid-$unit\" ] ;;\n\
     *) echo \"$*\" >>asked; [ \"$unit\" != stuck ] ;;\nesac";
@@ -34,7 +34,7 @@ const SYSTEMCTL: &str = "cd \"${0%/*}\" || exit\nfor last; do :; done\nunit=${la
 /// Starts a process for each unit and calls the script. Returns whether the script succeeded, the
 /// calls of `systemctl`, and the number of surviving processes.
 fn on_running_units(test: &ShellTest, units: &[&str], text: &str) -> (bool, Vec<String>, usize) {
-    test.write_program("systemctl", SYSTEMCTL);
+    test.write_program("systemctl", FAKE_SYSTEMCTL);
     let _ = fs::remove_file(test.path("asked"));
     let processes: Vec<_> = units
         .iter()
@@ -106,13 +106,13 @@ fn units_of_systemd_are_stopped_killed_and_started_again() {
 
 #[test]
 fn power_off_disables_automatic_restarts_until_reverted() {
-    const RELOAD: &str = "daemon-reload";
+    const DAEMON_RELOAD: &str = "daemon-reload";
     for test in ShellTest::in_each_shell() {
         test.write("run/two.service.d/theirs.conf", "");
         let (is_success, asked, left) =
             on_running_units(&test, &["one", "two"], "begin_off one two");
         assert_eq!((is_success, left), (true, 0), "{}", test.shell_name());
-        assert_eq!(asked, [RELOAD]);
+        assert_eq!(asked, [DAEMON_RELOAD]);
         for unit in ["one", "two"] {
             let text = test.read(&format!("run/{unit}.service.d/sdtd-drill.conf"));
             assert_eq!(text, "[Service]\nRestart=no\n");
@@ -120,7 +120,7 @@ fn power_off_disables_automatic_restarts_until_reverted() {
         let (is_success, asked, _) = on_running_units(&test, &["one"], "end_off one two");
         assert!(is_success, "{}", test.shell_name());
         let two = ["reset-failed two.service", "start --no-block two.service"];
-        assert_eq!(asked, [RELOAD, two[0], two[1]]);
+        assert_eq!(asked, [DAEMON_RELOAD, two[0], two[1]]);
         assert_eq!(
             test.list("run"),
             ["two.service.d", "two.service.d/theirs.conf"]
@@ -129,7 +129,7 @@ fn power_off_disables_automatic_restarts_until_reverted() {
 }
 
 /// A fake `ip` that keeps its rules as lines, in one file per address family.
-const IP: &str = "cd \"${0%/*}\" || exit\nfile=rules4\n[ \"$1\" != -6 ] || { shift; file=rules6; }\n\
+const FAKE_IP_COMMAND: &str = "cd \"${0%/*}\" || exit\nfile=rules4\n[ \"$1\" != -6 ] || { shift; file=rules6; }\n\
     case $2 in\n  add) shift 2; [ ! -e full ] || exit 1; echo \"$*\" >>$file ;;\n\
     del) [ -s $file ] && sed -i 1d $file ;;\nesac";
 
@@ -139,7 +139,7 @@ fn network_is_cut_and_restored_with_and_without_nftables() {
                  pref 29874 ipproto 6 dport 9093 blackhole\n";
     for mut test in ShellTest::in_each_shell() {
         test.hide_tools(&["nft", "ip"]);
-        test.write_program("ip", IP);
+        test.write_program("ip", FAKE_IP_COMMAND);
         for nft in [None, Some("exit 1")] {
             if let Some(text) = nft {
                 test.write_program("nft", text);

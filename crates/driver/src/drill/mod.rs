@@ -89,11 +89,11 @@ pub trait PreparedLoad: Send {
 pub struct LoadStarted {
     /// The load's ID, which is part of each of its messages.
     pub run: String,
-    /// The topic.
+    /// The topic that the load writes to.
     pub topic: String,
     /// The topic's number of partitions.
     pub partitions: i32,
-    /// Messages per second.
+    /// The load's rate in messages per second.
     pub rate: u32,
     /// The name of the client that writes and reads the messages.
     pub client: String,
@@ -132,16 +132,16 @@ pub struct LoadCheck {
 /// the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimeWindow {
-    /// The start of the period.
+    /// The start of the period, as Unix time in milliseconds.
     pub from: u64,
-    /// The end of the period.
+    /// The end of the period, as Unix time in milliseconds.
     pub to: u64,
 }
 
 /// The result of checking a load.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadVerdict {
-    /// Whether no problem was found.
+    /// Whether the check of the load found no problem.
     pub good: bool,
     /// All problems that were found, in words.
     pub wrong: Vec<String>,
@@ -184,7 +184,7 @@ pub struct UnacknowledgedMessages {
 /// A position in a topic: a partition and an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TopicPosition {
-    /// The partition.
+    /// The index of the partition within the topic.
     pub partition: i32,
     /// The offset in the partition.
     pub offset: i64,
@@ -216,7 +216,7 @@ pub struct ReadPass {
 /// The statistics of one phase of a load, such as the time during the fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadPhase {
-    /// `before`, `during`, `after` or `whole`.
+    /// The name of the load's phase: `before`, `during`, `after` or `whole`.
     pub name: String,
     /// The length of the phase in milliseconds.
     pub took_ms: u64,

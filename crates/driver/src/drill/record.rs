@@ -21,15 +21,15 @@ const MAX_GROUP_ENTRIES: usize = 256;
 /// reconstructed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadRecordHeader {
-    /// The version of the format.
+    /// The version of the load record's format.
     pub v: u32,
     /// The load's ID, which is part of each of its messages.
     pub run: String,
-    /// The topic.
+    /// The topic that the load writes to.
     pub topic: String,
     /// The topic's number of partitions when the load started.
     pub partitions: i32,
-    /// Messages per second.
+    /// The load's rate in messages per second.
     pub rate: u32,
     /// The size of a message in bytes.
     pub size: usize,
@@ -66,9 +66,9 @@ pub enum LoadRecordEntry {
         o: i64,
         /// The message's sequence number.
         s: u64,
-        /// When the message was sent.
+        /// When the message was sent, as Unix time in milliseconds.
         sent: u64,
-        /// When the message was acknowledged.
+        /// When the message was acknowledged, as Unix time in milliseconds.
         at: u64,
     },
     /// A message was not acknowledged in time, or refused. It may be stored or not.
@@ -77,7 +77,7 @@ pub enum LoadRecordEntry {
         p: i32,
         /// The message's sequence number.
         s: u64,
-        /// When the message was sent.
+        /// When the message was sent, as Unix time in milliseconds.
         sent: u64,
         /// When the producer gave up on the message.
         at: u64,
@@ -92,15 +92,15 @@ pub enum LoadRecordEntry {
         o: i64,
         /// The message's sequence number; `None` if it is not an intact message of a drill.
         s: Option<u64>,
-        /// When the message was received.
+        /// When the message was received, as Unix time in milliseconds.
         at: u64,
     },
     /// The concurrent consumer failed, for example because its offset does not exist, and starts
     /// again.
     Reset {
-        /// When the consumer failed.
+        /// When the consumer failed, as Unix time in milliseconds.
         at: u64,
-        /// The error.
+        /// The consumer's error message.
         why: String,
     },
     /// The load ended, by itself or because it was stopped.
@@ -185,9 +185,9 @@ fn line_error(line: usize, what: &str) -> io::Error {
 /// threads.
 #[derive(Debug, Clone, Default)]
 pub struct LoadRecordCounters {
-    /// Acknowledgements.
+    /// The number of acknowledged messages whose entries are on disk.
     pub acked: Arc<AtomicU64>,
-    /// Messages that were not acknowledged.
+    /// The number of unacknowledged messages whose entries are on disk.
     pub unsure: Arc<AtomicU64>,
     /// Messages that the concurrent consumer received.
     pub read: Arc<AtomicU64>,

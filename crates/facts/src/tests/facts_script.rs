@@ -270,7 +270,7 @@ fn pid_file_unit_is_reported_with_its_process() {
 }
 
 /// A fake `systemctl show`: an empty line separates the units, and none follows the last unit.
-const SYSTEMCTL: &str = "[ \"$1\" = show ] || exit 1\ncat <<'END'\n\
+const FAKE_SYSTEMCTL: &str = "[ \"$1\" = show ] || exit 1\ncat <<'END'\n\
 Id=runs.service\nMainPID=1\nNRestarts=2\nActiveState=active\nUnitFileState=enabled\n\n\
 MainPID=0\nNRestarts=0\nActiveState=inactive\nUnitFileState=\nId=missing.service\n\n\
 Id=loops.service\nMainPID=0\nActiveState=activating\nUnitFileState=disabled\nNRestarts=9\nEND";
@@ -278,7 +278,7 @@ Id=loops.service\nMainPID=0\nActiveState=activating\nUnitFileState=disabled\nNRe
 #[test]
 fn systemd_unit_states_are_reported() {
     for test in ShellTest::in_each_shell() {
-        test.write_program("systemctl", SYSTEMCTL);
+        test.write_program("systemctl", FAKE_SYSTEMCTL);
         let store = test.path_text("store");
         for (unit, tree) in [("runs", "a-1"), ("theirs", "b-2")] {
             let text = format!("[Service]\nExecStart={store}/{tree}/bin/x\n");

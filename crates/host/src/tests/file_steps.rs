@@ -8,9 +8,9 @@ use sdtd_testkit::ShellTest;
 
 use super::steps::{run_steps, steps_text};
 
-const CHANGED: &str = "@sdtd 1 changed";
-const STALE: &str = "@sdtd 1 stale";
-const FAILED: &str = "@sdtd 1 failed";
+const STEP_CHANGED: &str = "@sdtd 1 changed";
+const STEP_STALE: &str = "@sdtd 1 stale";
+const STEP_FAILED: &str = "@sdtd 1 failed";
 
 fn file_step(test: &ShellTest, before: Option<&str>, owner: Option<&str>) -> Step {
     Step::File {
@@ -27,14 +27,14 @@ fn file_step(test: &ShellTest, before: Option<&str>, owner: Option<&str>) -> Ste
 fn file_changed_since_the_plan_is_not_replaced() {
     // The content that the plan saw, the actual content, and the expected status.
     let cases = [
-        (None, None, CHANGED),
-        (None, Some("theirs\n"), STALE),
-        (Some("old\n"), Some("old\n"), CHANGED),
-        (Some("old\n"), Some("old"), STALE),
-        (Some("old\n"), None, STALE),
+        (None, None, STEP_CHANGED),
+        (None, Some("theirs\n"), STEP_STALE),
+        (Some("old\n"), Some("old\n"), STEP_CHANGED),
+        (Some("old\n"), Some("old"), STEP_STALE),
+        (Some("old\n"), None, STEP_STALE),
         // A run was interrupted after it had written the file.
-        (Some("old\n"), Some("new\n"), CHANGED),
-        (None, Some("new\n"), CHANGED),
+        (Some("old\n"), Some("new\n"), STEP_CHANGED),
+        (None, Some("new\n"), STEP_CHANGED),
     ];
     for test in ShellTest::in_each_shell() {
         for (before, there, answer) in cases {
@@ -48,7 +48,7 @@ fn file_changed_since_the_plan_is_not_replaced() {
             let (answers, stderr) = run_steps(&test, &steps);
             let case = format!("{}: {before:?}, {there:?}: {stderr}", test.shell_name());
             assert_eq!(answers, [answer], "{case}");
-            let is_written = answer == CHANGED;
+            let is_written = answer == STEP_CHANGED;
             let text = if is_written {
                 "new\n"
             } else {
@@ -71,12 +71,12 @@ fn file_is_chowned_before_the_rename() {
         let chown = "echo \"$1 $2 ${3##*/} $(stat -c %a \"$3\")\" >>\"${0%/*}/asked\"\n[ ! -e \"${0%/*}/refuses\" ]";
         test.write_program("chown", chown);
         let steps = [file_step(&test, None, Some("svc"))];
-        assert_eq!(run_steps(&test, &steps).0, [CHANGED]);
+        assert_eq!(run_steps(&test, &steps).0, [STEP_CHANGED]);
         let asked = "-h svc:services file.sdtd-new 640\n";
         assert_eq!(test.read("asked"), asked, "{}", test.shell_name());
         fs::remove_dir_all(test.path("etc")).unwrap();
         test.write("refuses", "");
-        assert_eq!(run_steps(&test, &steps).0, [FAILED]);
+        assert_eq!(run_steps(&test, &steps).0, [STEP_FAILED]);
         assert!(!test.path("etc/a b/file").exists(), "{}", test.shell_name());
     }
 }
@@ -85,15 +85,15 @@ fn file_is_chowned_before_the_rename() {
 fn symlink_changed_since_the_plan_is_not_replaced() {
     // The target that the plan saw, the actual target, and the expected status.
     let cases = [
-        (None, "", CHANGED),
-        (None, "new", CHANGED),
-        (None, "other", STALE),
-        (None, "a file", STALE),
-        (Some("old"), "old", CHANGED),
-        (Some("old"), "new", CHANGED),
-        (Some("old"), "other", STALE),
-        (Some("old"), "", STALE),
-        (Some("old"), "a file", STALE),
+        (None, "", STEP_CHANGED),
+        (None, "new", STEP_CHANGED),
+        (None, "other", STEP_STALE),
+        (None, "a file", STEP_STALE),
+        (Some("old"), "old", STEP_CHANGED),
+        (Some("old"), "new", STEP_CHANGED),
+        (Some("old"), "other", STEP_STALE),
+        (Some("old"), "", STEP_STALE),
+        (Some("old"), "a file", STEP_STALE),
     ];
     for test in ShellTest::in_each_shell() {
         for (before, there, answer) in cases {
@@ -117,7 +117,7 @@ fn symlink_changed_since_the_plan_is_not_replaced() {
             assert_eq!(answers, [answer], "{case}");
             let leads_to = fs::read_link(&link).unwrap_or_default();
             let expected = match (answer, there) {
-                (CHANGED, _) => "new",
+                (STEP_CHANGED, _) => "new",
                 (_, "a file") => "",
                 (_, there) => there,
             };
@@ -130,10 +130,10 @@ fn symlink_changed_since_the_plan_is_not_replaced() {
 #[test]
 fn sysctl_changed_since_the_plan_is_not_written() {
     let cases = [
-        (Some("60"), CHANGED, "1"),
+        (Some("60"), STEP_CHANGED, "1"),
         (Some("1"), "@sdtd 1 ok", "1"),
-        (Some("30"), STALE, "30"),
-        (None, FAILED, ""),
+        (Some("30"), STEP_STALE, "30"),
+        (None, STEP_FAILED, ""),
     ];
     for test in ShellTest::in_each_shell() {
         for (now, answer, after) in cases {
@@ -159,10 +159,10 @@ fn sysctl_changed_since_the_plan_is_not_written() {
 fn sudoers_rule_is_installed_only_if_visudo_accepts_it() {
     // The old content, the exit code of visudo, the expected status, and the expected content.
     let cases = [
-        (None, 0, CHANGED, Some("rule\n")),
-        (None, 1, FAILED, None),
+        (None, 0, STEP_CHANGED, Some("rule\n")),
+        (None, 1, STEP_FAILED, None),
         (Some("rule\n"), 0, "@sdtd 1 ok", Some("rule\n")),
-        (Some("theirs\n"), 0, FAILED, Some("theirs\n")),
+        (Some("theirs\n"), 0, STEP_FAILED, Some("theirs\n")),
     ];
     for (before, code, answer, after) in cases {
         for test in ShellTest::in_each_shell() {
@@ -206,7 +206,7 @@ fn private_key_replaces_any_old_key_with_mode_0600() {
             };
             assert_eq!(
                 run_steps(&test, &[step]).0,
-                [CHANGED],
+                [STEP_CHANGED],
                 "{}",
                 test.shell_name()
             );

@@ -5,11 +5,11 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use sdtd_testkit::{ScriptOutput, ShellTest};
 
-use crate::PEER_KEYS;
+use crate::PEER_KEY_FUNCTIONS;
 
-const FILE: &str = "authorized_keys";
+const KEYS_FILE: &str = "authorized_keys";
 /// Adds a run's line.
-const ADD: &str = "add_key_line \"$PWD/authorized_keys\" \
+const ADD_KEY_COMMAND: &str = "add_key_line \"$PWD/authorized_keys\" \
      'restrict,command=\"x y\" ssh-ed25519 K sdtd-fan-out c r1'";
 
 /// Removes the lines of a run.
@@ -18,7 +18,7 @@ fn remove_call(run: &str) -> String {
 }
 
 fn with_functions(call: &str) -> String {
-    format!("{PEER_KEYS}\n{call}\n")
+    format!("{PEER_KEY_FUNCTIONS}\n{call}\n")
 }
 
 fn call(test: &ShellTest, call: &str) -> ScriptOutput {
@@ -27,7 +27,7 @@ fn call(test: &ShellTest, call: &str) -> ScriptOutput {
 
 /// Calls a function, and returns whether it succeeded and the file's new content.
 fn edit(test: &ShellTest, text: &str) -> (bool, String) {
-    (call(test, text).is_success(), test.read(FILE))
+    (call(test, text).is_success(), test.read(KEYS_FILE))
 }
 
 #[test]
@@ -43,11 +43,11 @@ fn foreign_bytes_in_authorized_keys_are_preserved() {
     ];
     for test in ShellTest::in_each_shell() {
         for text in texts {
-            let file = test.path(FILE);
+            let file = test.path(KEYS_FILE);
             fs::write(&file, text).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
             let case = format!("{}: {text:?}", test.shell_name());
-            assert!(call(&test, ADD).is_success(), "{case}");
+            assert!(call(&test, ADD_KEY_COMMAND).is_success(), "{case}");
             let with = fs::read(&file).unwrap();
             assert!(
                 with.starts_with(b"restrict,") && with.ends_with(text),
@@ -59,7 +59,7 @@ fn foreign_bytes_in_authorized_keys_are_preserved() {
             assert_eq!(fs::read(&file).unwrap(), text, "{case}");
             let mode = fs::metadata(&file).unwrap().permissions().mode();
             assert_eq!(mode & 0o7777, 0o640, "{case}");
-            assert_eq!(test.list(""), [FILE], "{case}");
+            assert_eq!(test.list(""), [KEYS_FILE], "{case}");
         }
     }
 }
@@ -68,10 +68,10 @@ fn foreign_bytes_in_authorized_keys_are_preserved() {
 fn concurrent_edits_of_authorized_keys_lose_no_line() {
     for test in ShellTest::in_each_shell() {
         let own: String = (0..300).map(|n| format!("ssh-rsa AAAA{n} me\n")).collect();
-        test.write(FILE, &own);
+        test.write(KEYS_FILE, &own);
         // Half of the runs remove their key again.
         let script = |n: usize| {
-            let add = ADD.replace("r1", &format!("r{n}x"));
+            let add = ADD_KEY_COMMAND.replace("r1", &format!("r{n}x"));
             let remove = remove_call(&format!("c r{n}x"));
             let end = if n.is_multiple_of(2) { &remove } else { ":" };
             with_functions(&format!("{add} && {end}"))
@@ -80,10 +80,10 @@ fn concurrent_edits_of_authorized_keys_lose_no_line() {
         let outputs = test.run_at_once(&scripts);
         let case = format!("{}: {outputs:?}", test.shell_name());
         assert!(outputs.iter().all(ScriptOutput::is_success), "{case}");
-        let text = test.read(FILE);
+        let text = test.read(KEYS_FILE);
         assert!(text.ends_with(&own), "{case}");
         assert_eq!(text.lines().count(), 304, "{case}");
-        assert_eq!(test.list(""), [FILE], "{case}");
+        assert_eq!(test.list(""), [KEYS_FILE], "{case}");
     }
 }
 
@@ -91,10 +91,11 @@ fn concurrent_edits_of_authorized_keys_lose_no_line() {
 fn authorized_keys_is_not_replaced_on_full_disk_or_concurrent_change() {
     for test in ShellTest::in_each_shell() {
         let own = "ssh-rsa AAAA me\n";
-        test.write(FILE, own);
-        let full = format!("prepend_line() {{ printf half; return 1; }}\n{ADD}");
+        test.write(KEYS_FILE, own);
+        let full = format!("prepend_line() {{ printf half; return 1; }}\n{ADD_KEY_COMMAND}");
         assert_eq!(edit(&test, &full), (false, own.to_owned()));
-        let other = format!("prepend_line() {{ cat \"$1\"; echo new >>\"$1\"; }}\n{ADD}");
+        let other =
+            format!("prepend_line() {{ cat \"$1\"; echo new >>\"$1\"; }}\n{ADD_KEY_COMMAND}");
         let changed = format!("{own}new\nnew\nnew\n");
         assert_eq!(
             edit(&test, &other),
@@ -102,7 +103,7 @@ fn authorized_keys_is_not_replaced_on_full_disk_or_concurrent_change() {
             "{}",
             test.shell_name()
         );
-        assert_eq!(test.list(""), [FILE]);
+        assert_eq!(test.list(""), [KEYS_FILE]);
     }
 }
 
@@ -122,12 +123,12 @@ fn sweep_removes_only_the_leftovers_of_this_cluster() {
     ];
     for test in ShellTest::in_each_shell() {
         for (mark, left) in cases {
-            test.write(FILE, lines);
+            test.write(KEYS_FILE, lines);
             for name in ["a.fan-r1", "a.fan-r2", "a.part"] {
                 test.write(&format!("in/{name}"), "");
             }
             let mark = mark
-                .replace("$file", &test.path_text(FILE))
+                .replace("$file", &test.path_text(KEYS_FILE))
                 .replace("$in", &test.path_text("in"));
             test.write("lab/fan-out/r1", &mark);
             let case = format!("{}: {mark:?}", test.shell_name());
@@ -147,8 +148,8 @@ fn sweep_removes_only_the_leftovers_of_this_cluster() {
 #[test]
 fn failed_key_removal_is_retried_by_the_next_run() {
     for test in ShellTest::in_each_shell() {
-        test.write(FILE, "a sdtd-fan-out lab r1\n");
-        let mark = format!("{}\n{}\n", test.path_text(FILE), test.path_text("in"));
+        test.write(KEYS_FILE, "a sdtd-fan-out lab r1\n");
+        let mark = format!("{}\n{}\n", test.path_text(KEYS_FILE), test.path_text("in"));
         test.write("lab/fan-out/r1", &mark);
         let sweep = "sweep_fan_out \"$PWD/lab\"";
         let _ = call(&test, &format!("cp() {{ return 1; }}\n{sweep}"));

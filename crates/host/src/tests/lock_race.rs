@@ -8,7 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use sdtd_testkit::{installed_shells, shell_command};
 
-use crate::lock::{LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response};
+use crate::lock::{
+    LEASE_SECONDS, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
+};
 use crate::step_script::HostStatePaths;
 
 /// A run that sends its lock request once for each line that is written to `go`.
@@ -133,7 +135,7 @@ fn concurrent_takeovers_from_a_dead_owner_have_one_winner() {
 fn race_for_an_expired_or_free_lock_has_one_winner() {
     let expired = |lock: &Path| {
         name_owner(lock, &dead_owner());
-        let long_ago = SystemTime::now() - Duration::from_secs(LEASE + 10);
+        let long_ago = SystemTime::now() - Duration::from_secs(LEASE_SECONDS + 10);
         let file = fs::File::options().append(true).open(lock.join("owner"));
         file.unwrap().set_modified(long_ago).unwrap();
     };

@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use sdtd_testkit::ShellTest;
 
-use crate::lock::{LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response};
+use crate::lock::{
+    LEASE_SECONDS, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
+};
 use crate::step_script::HostStatePaths;
 
 /// The state that a lock is in.
@@ -58,7 +60,7 @@ fn prepare(test: &ShellTest, state: LockState) {
     };
     let file = test.write("state/lock/owner", &text);
     if state == Expired {
-        let long_ago = SystemTime::now() - Duration::from_secs(LEASE + 10);
+        let long_ago = SystemTime::now() - Duration::from_secs(LEASE_SECONDS + 10);
         let file = fs::File::options().append(true).open(file).unwrap();
         file.set_modified(long_ago).unwrap();
     }

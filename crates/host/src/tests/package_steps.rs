@@ -7,11 +7,11 @@ use sdtd_testkit::{ScriptOutput, ShellTest};
 use super::steps::{call, with_functions};
 
 /// How many files the package has: enough for concurrent extractions to overlap.
-const FILES: usize = 600;
+const FILE_COUNT: usize = 600;
 
 /// Packs a package into `in.part` and returns its SHA-256.
 fn pack(test: &ShellTest) -> String {
-    for n in 0..FILES {
+    for n in 0..FILE_COUNT {
         test.write(&format!("kit-1/lib/{n}"), "text");
     }
     let out = test.run("tar -cf in.part kit-1 && rm -r kit-1 && sha256sum <in.part");
@@ -49,7 +49,7 @@ fn concurrent_unpacks_leave_one_complete_package() {
             let case = format!("{}, round {round}", test.shell_name());
             let one_did_it = ["@sdtd 1 changed\n", "@sdtd 1 ok\n", "@sdtd 1 ok\n"];
             assert_eq!(answers, one_did_it, "{case}");
-            assert_eq!(installed(&test), (FILES, 1), "{case}");
+            assert_eq!(installed(&test), (FILE_COUNT, 1), "{case}");
             assert!(!test.path("in.part").exists(), "{case}");
         }
     }
@@ -59,12 +59,12 @@ fn concurrent_unpacks_leave_one_complete_package() {
 fn package_installation_is_atomic() {
     // The setup command, the expected status, and the expected number of installed files.
     let cases = [
-        ("", "changed", FILES),
+        ("", "changed", FILE_COUNT),
         // A temporary directory that an interrupted run has left.
         (
             "mkdir -p store/.new-77-kit-1/lib && : >store/.new-77-kit-1/lib/x",
             "changed",
-            FILES,
+            FILE_COUNT,
         ),
         ("echo more >>in.part", "resend", 0),
         ("rm in.part", "resend", 0),

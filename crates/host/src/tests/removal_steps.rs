@@ -9,9 +9,9 @@ use sdtd_testkit::ShellTest;
 
 use super::steps::{run_steps, steps_text};
 
-const CHANGED: &str = "@sdtd 1 changed";
-const OK: &str = "@sdtd 1 ok";
-const FAILED: &str = "@sdtd 1 failed";
+const STEP_CHANGED: &str = "@sdtd 1 changed";
+const STEP_OK: &str = "@sdtd 1 ok";
+const STEP_FAILED: &str = "@sdtd 1 failed";
 
 fn remove(test: &ShellTest, name: &str) -> Step {
     let path = test.path_text(name);
@@ -41,9 +41,9 @@ fn removal_is_recursive_and_safe_with_special_characters() {
             test.write(&format!("srv/{name}/below/.hidden"), "");
             let steps = [remove(&test, &format!("srv/{name}"))];
             let case = format!("{}: {name:?}", test.shell_name());
-            assert_eq!(run_steps(&test, &steps).0, [CHANGED], "{case}");
+            assert_eq!(run_steps(&test, &steps).0, [STEP_CHANGED], "{case}");
             assert_eq!(test.list("srv"), kept, "{case}");
-            assert_eq!(run_steps(&test, &steps).0, [OK], "{case}, again");
+            assert_eq!(run_steps(&test, &steps).0, [STEP_OK], "{case}, again");
         }
         assert!(!test.path("made").exists());
     }
@@ -55,7 +55,7 @@ fn removing_a_symlink_keeps_its_target() {
         test.write("real/x", "");
         for to in ["real", "real/x", "nowhere"] {
             symlink(to, test.path("link")).unwrap();
-            assert_eq!(run_steps(&test, &[remove(&test, "link")]).0, [CHANGED]);
+            assert_eq!(run_steps(&test, &[remove(&test, "link")]).0, [STEP_CHANGED]);
             assert!(!test.path("link").is_symlink(), "{to}");
             assert_eq!(test.list("real"), ["x"], "{}: {to}", test.shell_name());
         }
@@ -64,11 +64,12 @@ fn removing_a_symlink_keeps_its_target() {
 
 /// The mount points for [`remove_around_disks`]: one with a space in its name, one in a
 /// subdirectory, and one whose path only shares a prefix with the removed directory.
-const DISKS: [&str; 3] = ["data/disk\\0401", "data/sub/disk2", "data-old/disk3"];
+const MOUNT_POINTS: [&str; 3] = ["data/disk\\0401", "data/sub/disk2", "data-old/disk3"];
 
 /// Removes the directory `data`, which has mount points below it.
 fn remove_around_disks(test: &ShellTest) -> Vec<String> {
-    let lines = DISKS.map(|disk| format!("/dev/sda1 {} ext4 rw 0 0\n", test.path_text(disk)));
+    let lines =
+        MOUNT_POINTS.map(|disk| format!("/dev/sda1 {} ext4 rw 0 0\n", test.path_text(disk)));
     let mounts = test.write("mounts", &lines.concat());
     // A fake `stat` derives a file's owner from its name, because chown needs root.
     let stat = "[ \"$2\" = %U ] || PATH=/usr/bin:/bin exec stat \"$@\"\n\
@@ -97,7 +98,7 @@ fn removal_keeps_mount_points_and_foreign_files() {
         ] {
             test.write(file, "");
         }
-        assert_eq!(remove_around_disks(&test), [CHANGED]);
+        assert_eq!(remove_around_disks(&test), [STEP_CHANGED]);
         let left = [
             "disk 1",
             "disk 1/lost+found",
@@ -124,13 +125,13 @@ fn directory_stays_claimed_if_its_removal_fails() {
                 test.write(file, "");
             }
             let case = format!("{}: {stuck}", test.shell_name());
-            assert_eq!(remove_around_disks(&test), [FAILED], "{case}");
+            assert_eq!(remove_around_disks(&test), [STEP_FAILED], "{case}");
             assert!(!test.read("state/ledger").contains("/data\""), "{case}");
         }
-        assert_eq!(run_steps(&test, &[remove(&test, "stuck")]).0, [OK]);
+        assert_eq!(run_steps(&test, &[remove(&test, "stuck")]).0, [STEP_OK]);
         test.write("state/ledger", "+ tree \"x\"\n");
         test.write("stuck/x", "");
-        assert_eq!(run_steps(&test, &[remove(&test, "stuck")]).0, [FAILED]);
+        assert_eq!(run_steps(&test, &[remove(&test, "stuck")]).0, [STEP_FAILED]);
         assert_eq!(test.read("state/ledger"), "+ tree \"x\"\n");
     }
 }
@@ -139,13 +140,13 @@ fn directory_stays_claimed_if_its_removal_fails() {
 fn shared_path_is_removed_only_if_empty() {
     // The setup command, the expected status, and whether the path is removed.
     let cases = [
-        ("mkdir there", CHANGED, true),
-        ("mkdir there; : >there/.hidden", OK, false),
-        ("mkdir there; ln -s nowhere there/link", OK, false),
-        (": >there", CHANGED, true),
-        ("echo text >there", OK, false),
-        ("mkdir real; ln -s real there", OK, false),
-        (":", CHANGED, true),
+        ("mkdir there", STEP_CHANGED, true),
+        ("mkdir there; : >there/.hidden", STEP_OK, false),
+        ("mkdir there; ln -s nowhere there/link", STEP_OK, false),
+        (": >there", STEP_CHANGED, true),
+        ("echo text >there", STEP_OK, false),
+        ("mkdir real; ln -s real there", STEP_OK, false),
+        (":", STEP_CHANGED, true),
     ];
     for test in ShellTest::in_each_shell() {
         for (made, answer, is_gone) in cases {
@@ -239,21 +240,31 @@ fn user_is_claimed_before_useradd_and_until_userdel() {
         let is_listed = || !Ledger::parse(&test.read("state/ledger")).users.is_empty();
 
         test.write("full", "");
-        assert_eq!(add(), [FAILED], "{}", test.shell_name());
+        assert_eq!(add(), [STEP_FAILED], "{}", test.shell_name());
         assert_eq!(test.read("seen"), "+ user \"svc\"\n");
         fs::remove_file(test.path("full")).unwrap();
-        assert_eq!(add(), [CHANGED]);
-        assert_eq!(add(), [OK]);
+        assert_eq!(add(), [STEP_CHANGED]);
+        assert_eq!(add(), [STEP_OK]);
         test.write("busy", "");
-        assert_eq!((remove(), is_listed()), (vec![FAILED.to_owned()], true));
+        assert_eq!(
+            (remove(), is_listed()),
+            (vec![STEP_FAILED.to_owned()], true)
+        );
         fs::remove_file(test.path("busy")).unwrap();
-        assert_eq!((remove(), is_listed()), (vec![CHANGED.to_owned()], false));
-        assert_eq!(remove(), [OK]);
+        assert_eq!(
+            (remove(), is_listed()),
+            (vec![STEP_CHANGED.to_owned()], false)
+        );
+        assert_eq!(remove(), [STEP_OK]);
 
         test.write("group-other", "");
         let other = Step::User {
             name: "other".to_owned(),
         };
-        assert_eq!(run_steps(&test, &[other]).0, [FAILED], "a foreign group");
+        assert_eq!(
+            run_steps(&test, &[other]).0,
+            [STEP_FAILED],
+            "a foreign group"
+        );
     }
 }

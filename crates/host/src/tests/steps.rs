@@ -13,7 +13,7 @@ use sdtd_testkit::{ScriptOutput, ShellTest};
 use crate::step_script::{HostStatePaths, steps_script};
 
 /// The shell functions of a batch, with the state directory below the working directory.
-const STEPS: &str = concat!(
+const STEP_FUNCTIONS: &str = concat!(
     "state=$PWD/state\n",
     include_str!("../../../facts/src/folders.sh"),
     include_str!("../as_service.sh"),
@@ -22,7 +22,7 @@ const STEPS: &str = concat!(
     include_str!("../steps.sh"),
     "trap commit EXIT\n"
 );
-const NAME: &str = "sdtd c";
+const BLOCK_NAME: &str = "sdtd c";
 
 /// Calls functions of `steps.sh`.
 pub(crate) fn call(test: &ShellTest, text: &str) -> ScriptOutput {
@@ -31,7 +31,7 @@ pub(crate) fn call(test: &ShellTest, text: &str) -> ScriptOutput {
 
 /// Puts the functions of `steps.sh` before a script.
 pub(crate) fn with_functions(text: &str) -> String {
-    format!("{STEPS}\n{text}\n")
+    format!("{STEP_FUNCTIONS}\n{text}\n")
 }
 
 /// Runs steps the way they are run on a host. Returns the status lines and stderr.
@@ -53,7 +53,7 @@ pub(crate) fn steps_text(test: &ShellTest, steps: &[Step]) -> String {
 fn block_step(path: &Path, after: Option<&str>) -> Step {
     Step::Block {
         path: path.display().to_string(),
-        name: NAME.to_owned(),
+        name: BLOCK_NAME.to_owned(),
         before: None,
         after: after.map(str::to_owned),
     }
@@ -61,8 +61,8 @@ fn block_step(path: &Path, after: Option<&str>) -> Step {
 
 /// Replaces `{` and `}` with the begin and end marker lines of a block.
 fn with_marks(text: &str) -> String {
-    text.replace('{', &marked_block_begin_line(NAME))
-        .replace('}', &marked_block_end_line(NAME))
+    text.replace('{', &marked_block_begin_line(BLOCK_NAME))
+        .replace('}', &marked_block_end_line(BLOCK_NAME))
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn putting_a_block_replaces_own_lines_only() {
                 let wanted = expected
                     .map(|(put, removed)| with_marks(if after.is_some() { put } else { removed }));
                 let case = format!("{:?}: {before:?} {after:?}", test.shell_name());
-                let planned = replace_marked_block(&before, NAME, after);
+                let planned = replace_marked_block(&before, BLOCK_NAME, after);
                 assert_eq!(planned.ok(), wanted, "{case}: as planned");
                 let file = test.write("profile", &before);
                 let (answers, said) = run_steps(&test, &[block_step(&file, after)]);
@@ -153,7 +153,7 @@ fn block_edit_preserves_binary_content() {
 
 #[test]
 fn block_is_read_with_the_same_markers_as_it_is_replaced() {
-    let read = |text: &str| read_marked_block(&with_marks(text), NAME);
+    let read = |text: &str| read_marked_block(&with_marks(text), BLOCK_NAME);
     assert_eq!(read("a\n"), Ok(None));
     assert_eq!(read("a\n{\n1\n2\n}\nb\n"), Ok(Some("1\n2".to_owned())));
     assert_eq!(read("{\n}\n"), Ok(Some(String::new())));
@@ -199,8 +199,8 @@ fn block_edit_on_a_full_disk_leaves_the_file_unchanged() {
             format!(
                 "trap '' XFSZ; ulimit -f 8\nnew() {{ echo new; }}\nput_block '{}' '{}' '{}' {after}",
                 file.display(),
-                marked_block_begin_line(NAME),
-                marked_block_end_line(NAME),
+                marked_block_begin_line(BLOCK_NAME),
+                marked_block_end_line(BLOCK_NAME),
             )
         };
         let out = call(&test, &limited("new"));
@@ -312,7 +312,7 @@ fn hook_variables_do_not_leak_into_later_steps() {
 fn once_waits_for_the_hook_of_an_interrupted_run() {
     for test in ShellTest::in_each_shell() {
         test.write_program("hook", "echo begun >>log\nsleep 0.5\necho over >>log");
-        let call = format!("{STEPS}\nonce done '' 20 ./hook true\n");
+        let call = format!("{STEP_FUNCTIONS}\nonce done '' 20 ./hook true\n");
         let mut first = test.start(&call);
         while !test.path("log").exists() {
             std::thread::sleep(std::time::Duration::from_millis(5));

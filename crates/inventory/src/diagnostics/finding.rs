@@ -16,7 +16,7 @@ use super::source_span::SourceSpan;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingSeverity {
-    /// The inventory can't be used until it is fixed.
+    /// An error: the inventory can't be used until the finding is fixed.
     Error,
     /// The finding is most likely a mistake, but the inventory can be used.
     Warning,
@@ -30,16 +30,16 @@ const MAX_SHOWN_FINDINGS: usize = 200;
 pub struct Finding {
     /// The error code.
     pub code: ErrorCode,
-    /// Whether it is an error or a warning.
+    /// Whether the finding is an error or a warning.
     pub severity: FindingSeverity,
     /// The finding's position in the inventory file.
     pub span: SourceSpan,
-    /// What is wrong.
+    /// What is wrong at this place in the inventory.
     pub cause: String,
     /// A short text that is shown under the position.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// What the user can do.
+    /// Advice on how to fix the finding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
     /// Other positions in the file that are related to the finding.
@@ -115,14 +115,14 @@ pub enum FindingStyle {
     /// Without colour, for pipes and logs.
     #[default]
     Plain,
-    /// With colour, for terminals.
+    /// Findings are shown with colors, for terminals.
     Coloured,
 }
 
 /// All errors and warnings of a file, in line order, with the file's text for source snippets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Findings {
-    /// The file, as the user named it.
+    /// The path of the file with the findings, as the user gave it.
     pub path: PathBuf,
     /// The errors and warnings.
     pub findings: Vec<Finding>,

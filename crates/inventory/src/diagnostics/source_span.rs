@@ -3,7 +3,7 @@
 /// A range of the inventory's text, with the line and column at which it begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize)]
 pub struct SourceSpan {
-    /// The line, from 1.
+    /// The line at which the span begins, counted from 1.
     pub line: usize,
     /// The column in characters, from 1.
     pub col: usize,

@@ -13,12 +13,12 @@ pub(crate) struct InvalidAddress {
 /// Checks that a text is a host name or the IPv4 address of a single host, without a user or a
 /// port.
 pub(crate) fn check_address(text: &str) -> Result<(), InvalidAddress> {
-    const EXAMPLE: &str =
+    const ADDRESS_HELP: &str =
         "write a host name such as `pi1.local`, or an IPv4 address such as `192.168.1.11`";
     let bad = |cause, help| Err(InvalidAddress { cause, help });
 
     if text.is_empty() {
-        return bad("it is empty", EXAMPLE);
+        return bad("it is empty", ADDRESS_HELP);
     }
     if text.contains('@') {
         return bad(
@@ -39,7 +39,7 @@ pub(crate) fn check_address(text: &str) -> Result<(), InvalidAddress> {
                 "write the port under `ssh: { port: … }`, and only the host here",
             );
         }
-        return bad("it contains a colon", EXAMPLE);
+        return bad("it contains a colon", ADDRESS_HELP);
     }
 
     if text.chars().all(|c| c.is_ascii_digit() || c == '.') {
@@ -49,7 +49,10 @@ pub(crate) fn check_address(text: &str) -> Result<(), InvalidAddress> {
                 "write the address by which other hosts reach this one",
             ),
             Ok(_) => Ok(()),
-            Err(_) => bad("an IPv4 address has four numbers from 0 to 255", EXAMPLE),
+            Err(_) => bad(
+                "an IPv4 address has four numbers from 0 to 255",
+                ADDRESS_HELP,
+            ),
         };
     }
 
@@ -57,7 +60,7 @@ pub(crate) fn check_address(text: &str) -> Result<(), InvalidAddress> {
     if name.len() > 253 || !name.split('.').all(is_dns_label) {
         return bad(
             "a host name has only letters, digits, dashes and dots",
-            EXAMPLE,
+            ADDRESS_HELP,
         );
     }
     Ok(())
@@ -72,11 +75,11 @@ fn is_dns_label(label: &str) -> bool {
 
 /// Parses `address` or `address:port`, the address for clients outside the cluster's network.
 pub(crate) fn parse_outside_address(text: &str) -> Result<OutsideAddress, InvalidAddress> {
-    const EXAMPLE: &str =
+    const ADDRESS_HELP: &str =
         "write a name or an IPv4 address, with or without a port: `home.example.org:19092`";
     let bad = |cause| InvalidAddress {
         cause,
-        help: EXAMPLE,
+        help: ADDRESS_HELP,
     };
 
     if text.contains('/') {

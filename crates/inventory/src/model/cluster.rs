@@ -69,7 +69,7 @@ pub struct Cluster {
 /// The host that takes over the instances and IDs of a dead host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostReplacement {
-    /// The new host.
+    /// The host that replaces the dead host.
     pub by: HostName,
     /// Whether the old host is reachable and no longer holds anything of the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -179,11 +179,11 @@ impl Host {
 pub enum HostConnection {
     /// Over SSH. Unset options come from the user's `~/.ssh/config`.
     Ssh {
-        /// The login name.
+        /// The user name for the SSH login.
         user: Option<String>,
-        /// The SSH port.
+        /// The port of the host's SSH server.
         port: Option<u16>,
-        /// The private key's file.
+        /// The path of the SSH private key.
         key: Option<PathBuf>,
         /// An ssh configuration file read instead of the user's own.
         config: Option<PathBuf>,
@@ -223,7 +223,7 @@ impl HostConnection {
 pub struct Service {
     /// The service's name in the catalog.
     pub name: ServiceName,
-    /// The upstream version.
+    /// The upstream version of the service's software.
     pub version: String,
     /// How precisely the inventory pins the version. The hosts' state decides what it leaves open.
     #[serde(skip)]
@@ -259,7 +259,7 @@ pub struct Service {
     pub data: Vec<String>,
     /// The values of the settings that the descriptor defines, with defaults.
     pub settings: BTreeMap<String, serde_json::Value>,
-    /// Overrides for single hosts.
+    /// The service's values that are overridden on single hosts, by host.
     pub hosts: BTreeMap<HostName, HostOverride>,
     /// JVM options, environment variables and files for the service's processes.
     #[serde(default, skip_serializing_if = "ProcessOptions::is_empty")]
@@ -322,7 +322,7 @@ impl RolePlacement {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RolePlacement {
-    /// This number of instances. sdtd chooses their hosts, and keeps them.
+    /// A number of instances. sdtd chooses their hosts, and keeps that choice.
     Count(u16),
     /// One instance on each of these hosts, or as many as `per_host` says.
     Hosts(Vec<HostName>),
@@ -335,9 +335,9 @@ pub struct HostOverride {
     pub heap_mb: Option<u64>,
     /// Upstream keys, which override those of the service.
     pub config: BTreeMap<String, String>,
-    /// Data folders.
+    /// The service's data directories on this host.
     pub data: Vec<String>,
-    /// Additional process options.
+    /// Additional options for the service's processes on this host.
     #[serde(default, skip_serializing_if = "ProcessOptions::is_empty")]
     pub process: ProcessOptions,
 }

@@ -15,10 +15,10 @@ pub struct ProcessOptions {
     /// Options of the Java virtual machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jvm: Vec<String>,
-    /// Environment variables.
+    /// Additional environment variables for the service's processes, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// Files by name.
+    /// Additional files to copy to the service's hosts, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, ExtraFile>,
 }
@@ -115,7 +115,7 @@ impl LibraryPackage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileSource {
-    /// The text in the inventory.
+    /// The file's content is written inline in the inventory.
     Inventory(String),
     /// A file on the operator's machine.
     Path(PathBuf),

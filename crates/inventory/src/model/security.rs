@@ -16,9 +16,9 @@ pub enum SecuritySwitch {
     /// can't turn security off.
     #[default]
     Unset,
-    /// `security: on`.
+    /// The inventory says `security: on`.
     On,
-    /// `security: off`.
+    /// The inventory says `security: off`.
     Off,
 }
 

@@ -31,7 +31,7 @@ use super::setting_values::read_texts;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::model::cluster::Cluster;
-use crate::schema::keys::{APP, AppKey, RUNS};
+use crate::schema::keys::{APP, APP_RUN_MODES, AppKey};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
 /// The maximum length of an app's name. The app's system user name, which includes `app-` and the
@@ -386,7 +386,7 @@ impl AppReader<'_, '_> {
             "once" => Some(AppRunMode::Once),
             _ => {
                 let cause = format!("`runs` cannot be {}", describe_value(node));
-                let help = format!("write one of {}", quote_list(RUNS.iter().copied()));
+                let help = format!("write one of {}", quote_list(APP_RUN_MODES.iter().copied()));
                 self.reader.refuse_value(node, cause, &help)
             }
         }

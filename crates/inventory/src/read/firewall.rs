@@ -14,7 +14,7 @@ use crate::schema::keys;
 use crate::yaml::tree::{YamlNode, YamlValue};
 
 /// The key under `allow:` that stands for every service.
-const ALL: &str = "all";
+const ALL_SERVICES_KEY: &str = "all";
 
 /// Reads `firewall:`. Returns `None` if the key is missing or not a map, or if all hosts are local.
 pub(crate) fn read_firewall(
@@ -41,10 +41,13 @@ pub(crate) fn read_firewall(
             let networks = read_networks(reader, &entry.node);
             if let Some(name) = services.keys().find(|name| name.as_str() == entry.key) {
                 firewall.by_service.insert(name.clone(), networks);
-            } else if entry.key == ALL {
+            } else if entry.key == ALL_SERVICES_KEY {
                 firewall.all = networks;
             } else {
-                let known = services.keys().map(|name| name.as_str()).chain([ALL]);
+                let known = services
+                    .keys()
+                    .map(|name| name.as_str())
+                    .chain([ALL_SERVICES_KEY]);
                 reader.report_unknown_key(entry, "`allow`", &known.collect::<Vec<_>>());
             }
         }

@@ -133,7 +133,7 @@ fn read_host_name(
     entry: &MapEntry,
     nth: usize,
 ) -> Option<HostName> {
-    const RULE: &str =
+    const HOST_NAME_RULE: &str =
         "1 to 63 lower-case letters, digits and inner dashes, beginning with a letter";
     if let Ok(name) = entry.key.parse() {
         return Some(name);
@@ -142,10 +142,10 @@ fn read_host_name(
     let name = suggest_host_name(&entry.key, nth);
     let help = match &name {
         Some(name) => format!(
-            "write `{}`: a name has {RULE}",
+            "write `{}`: a name has {HOST_NAME_RULE}",
             corrected_host_line(entry, name)
         ),
-        None => format!("use {RULE}; the address may differ from the name"),
+        None => format!("use {HOST_NAME_RULE}; the address may differ from the name"),
     };
     let cause = format!("{} is not a valid host name", quote_for_message(&entry.key));
     reader.add_finding(
@@ -234,8 +234,8 @@ fn read_is_local(reader: &mut InventoryReader<'_>, node: &YamlNode) -> bool {
     let Some(text) = reader.read_text(node, "`connection`") else {
         return false;
     };
-    if !keys::CONNECTIONS.contains(&text) {
-        let near = did_you_mean(text, keys::CONNECTIONS.iter().copied());
+    if !keys::CONNECTION_TYPES.contains(&text) {
+        let near = did_you_mean(text, keys::CONNECTION_TYPES.iter().copied());
         let help = near.unwrap_or_else(|| "write `ssh` (the default) or `local`".to_owned());
         reader.add_finding(
             Finding::error(

@@ -30,7 +30,7 @@ use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
 /// The default of `ready_within`, in seconds.
 const DEFAULT_READY_WITHIN: u64 = 300;
 /// The reference to a job's own name, which is only available in jobs.
-const JOB_NAME: &str = "job.name";
+const JOB_NAME_REFERENCE: &str = "job.name";
 
 /// The jobs of an inventory after parsing, before they are stored in the cluster.
 pub(crate) struct InventoryJobs<'a>(BTreeMap<JobName, JobDraft<'a>>);
@@ -104,7 +104,9 @@ fn replace_job_name(node: &mut YamlNode, name: &str) {
     match &mut node.value {
         YamlValue::Null => {}
         YamlValue::Scalar(scalar) => {
-            scalar.text = scalar.text.replace(&format!("${{{JOB_NAME}}}"), name);
+            scalar.text = scalar
+                .text
+                .replace(&format!("${{{JOB_NAME_REFERENCE}}}"), name);
         }
         YamlValue::Seq(items) => items
             .iter_mut()
@@ -422,7 +424,7 @@ impl JobDraft<'_> {
         (file, sql): (&YamlNode, &str),
     ) {
         for (index, line) in sql.lines().enumerate() {
-            for reference in references_in(line).filter(|name| *name != JOB_NAME) {
+            for reference in references_in(line).filter(|name| *name != JOB_NAME_REFERENCE) {
                 let place = format!(" (line {} of this file)", index + 1);
                 if check_reference(reader, root, reference, file.span, &place) {
                     self.variables.references.insert(reference.to_owned());

@@ -11,7 +11,7 @@ use super::references::read_references;
 use super::users::read_logins;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::quote_for_message;
-use crate::schema::keys::{SECRET_FILE, SECRET_LOGIN, TOP};
+use crate::schema::keys::{SECRET_FILE, SECRET_LOGIN, TOP_LEVEL};
 use crate::yaml::tree::{MapEntry, YamlNode, YamlValue, parse_yaml};
 
 /// The minimum length of a secret. A shorter secret could not be masked in output.
@@ -238,7 +238,7 @@ fn star_out_possible_secrets(text: &str) -> String {
     let mut may_be_secret = false;
     for line in text.split_inclusive('\n') {
         let key = leading_key(line);
-        if key.is_some_and(|key| TOP.iter().any(|top| top.name == key)) {
+        if key.is_some_and(|key| TOP_LEVEL.iter().any(|top| top.name == key)) {
             may_be_secret = false;
         }
         may_be_secret |= line.contains("secrets") && !line.trim_start().starts_with('#');

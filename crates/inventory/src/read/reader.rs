@@ -21,7 +21,7 @@ use crate::yaml::variables::InventoryVariables;
 /// The catalog, the environment variables and the folder with which an inventory is read.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadContext<'a> {
-    /// The known services.
+    /// The catalog of the services that an inventory may name.
     pub catalog: &'a Catalog,
     /// The variables that the inventory may use. `~` expands to `HOME`.
     pub variables: &'a InventoryVariables,

@@ -3,7 +3,7 @@
 //! Month names, weekday names and nicknames are converted to numbers, so hosts only parse numbers.
 
 /// The crontab nicknames and the schedules that they expand to.
-const NICKNAMES: [(&str, &str); 7] = [
+const CRON_NICKNAMES: [(&str, &str); 7] = [
     ("@yearly", "0 0 1 1 *"),
     ("@annually", "0 0 1 1 *"),
     ("@monthly", "0 0 1 * *"),
@@ -24,7 +24,7 @@ struct Field {
     names: &'static str,
 }
 
-const FIELDS: [Field; 5] = [
+const CRON_FIELDS: [Field; 5] = [
     Field {
         title: "minute",
         min: 0,
@@ -60,17 +60,17 @@ const FIELDS: [Field; 5] = [
 /// Returns a schedule as five fields of numbers. The error says what is wrong with it.
 pub(super) fn parse_schedule(text: &str) -> Result<String, String> {
     let text = text.trim().to_lowercase();
-    if let Some((_, fields)) = NICKNAMES.iter().find(|(name, _)| *name == text) {
+    if let Some((_, fields)) = CRON_NICKNAMES.iter().find(|(name, _)| *name == text) {
         return Ok((*fields).to_owned());
     }
     let parts: Vec<&str> = text.split_whitespace().collect();
-    if parts.len() != FIELDS.len() {
+    if parts.len() != CRON_FIELDS.len() {
         return Err("it does not have five fields".to_owned());
     }
 
     let mut written = Vec::new();
     let mut values = Vec::new();
-    for (part, field) in parts.into_iter().zip(&FIELDS) {
+    for (part, field) in parts.into_iter().zip(&CRON_FIELDS) {
         let numbers = field
             .parse(part)
             .ok_or_else(|| format!("`{part}` is no {}", field.title))?;

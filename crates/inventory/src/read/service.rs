@@ -29,8 +29,9 @@ use crate::model::cluster::{HostMap, HostOverride, RolePlacement, Service, Versi
 use crate::model::process::ProcessOptions;
 use crate::schema::keys::OverrideKey;
 use crate::schema::service_options::{
-    MAX_PER_HOST, PER_HOST, ServiceOption, ServiceOptionType, allows_several_per_host,
-    data_folder_limit, is_written_by_users, override_keys, service_options,
+    INSTANCES_PER_HOST_KEY, MAX_INSTANCES_PER_HOST, ServiceOption, ServiceOptionType,
+    allows_several_per_host, data_folder_limit, is_written_by_users, override_keys,
+    service_options,
 };
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
@@ -181,7 +182,10 @@ pub(super) fn read_service(
     read_settings(reader, &context, entries, &mut service);
     derive_several_settings(&folder.descriptor, context.hosts, entries, &mut service);
     check_setting_combinations(reader, &context, span, &service);
-    if let Some(entry) = entries.iter().find(|entry| entry.key == PER_HOST) {
+    if let Some(entry) = entries
+        .iter()
+        .find(|entry| entry.key == INSTANCES_PER_HOST_KEY)
+    {
         service.per_host = read_per_host(reader, &context, entry, &service.settings);
     }
     service.needs = folder.descriptor.dependencies_with(&service.settings);
@@ -452,7 +456,12 @@ fn read_per_host(
         return 1;
     }
     let node = &entry.node;
-    let number = reader.read_number(node, PER_HOST, 1, i64::from(MAX_PER_HOST));
+    let number = reader.read_number(
+        node,
+        INSTANCES_PER_HOST_KEY,
+        1,
+        i64::from(MAX_INSTANCES_PER_HOST),
+    );
     let number = number.and_then(|n| u16::try_from(n).ok()).unwrap_or(1);
 
     let mut roles = context.descriptor().roles_with(settings);

@@ -37,7 +37,8 @@ pub(super) fn read_ssh_settings(
             SshKey::Config => ssh.config = reader.read_path(node, "`config`"),
             SshKey::Kex => ssh.kex = read_key_exchange(reader, node),
             SshKey::Persist => {
-                ssh.persist = reader.read_seconds(node, "persist", MIN_PERSIST, MAX_PERSIST)
+                ssh.persist =
+                    reader.read_seconds(node, "persist", MIN_PERSIST_SECONDS, MAX_PERSIST_SECONDS)
             }
         }
     }
@@ -45,8 +46,8 @@ pub(super) fn read_ssh_settings(
 }
 
 /// The bounds of `persist:`, in seconds.
-const MIN_PERSIST: u64 = 2;
-const MAX_PERSIST: u64 = 24 * 60 * 60;
+const MIN_PERSIST_SECONDS: u64 = 2;
+const MAX_PERSIST_SECONDS: u64 = 24 * 60 * 60;
 
 fn read_key_exchange(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
     let text = reader.read_nonempty_text(node, "`kex`")?;

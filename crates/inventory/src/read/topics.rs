@@ -12,7 +12,7 @@ use super::reader::InventoryReader;
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message};
 use crate::model::cluster::ServiceMap;
-use crate::schema::keys::{self, PARTITIONS, REPLICAS, TopicKey};
+use crate::schema::keys::{self, PARTITION_LIMITS, REPLICATION_LIMITS, TopicKey};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
 /// The file in a service's folder that lists the valid topic configuration keys, one per line.
@@ -20,7 +20,7 @@ pub const TOPIC_KEYS_FILE: &str = "topic-config.txt";
 /// The default replication factor of a topic, if there are enough servers.
 const DEFAULT_REPLICATION_FACTOR: u16 = 3;
 /// The topic setting for the number of replicas that must be in sync to accept a write.
-const MIN_IN_SYNC: &str = "min.insync.replicas";
+const MIN_ISR_KEY: &str = "min.insync.replicas";
 
 /// The service that stores topics.
 struct TopicService<'a> {
@@ -236,13 +236,19 @@ fn read_topic(
         let node = &field.node;
         match key {
             TopicKey::Partitions => {
-                match reader.read_number(node, "partitions", PARTITIONS.0, PARTITIONS.1) {
+                match reader.read_number(node, "partitions", PARTITION_LIMITS.0, PARTITION_LIMITS.1)
+                {
                     Some(n) => topic.partitions = i32::try_from(n).unwrap_or(i32::MAX),
                     None => is_valid = false,
                 }
             }
             TopicKey::Replication => {
-                match reader.read_number(node, "replication", REPLICAS.0, REPLICAS.1) {
+                match reader.read_number(
+                    node,
+                    "replication",
+                    REPLICATION_LIMITS.0,
+                    REPLICATION_LIMITS.1,
+                ) {
                     Some(n) => topic.replication = i16::try_from(n).unwrap_or(i16::MAX),
                     None => is_valid = false,
                 }
@@ -305,10 +311,10 @@ fn check_replication(
     let given = entry
         .node
         .entry("config")
-        .and_then(|config| config.node.entry(MIN_IN_SYNC));
+        .and_then(|config| config.node.entry(MIN_ISR_KEY));
     let wanted = topic
         .config
-        .get(MIN_IN_SYNC)
+        .get(MIN_ISR_KEY)
         .and_then(|text| text.parse::<u16>().ok());
     let (Some(given), Some(wanted)) = (given, wanted) else {
         return findings;

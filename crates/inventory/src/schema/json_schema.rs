@@ -8,16 +8,16 @@ use sdtd_catalog::descriptor::{CountRule, SettingKind, SettingSpec};
 use sdtd_catalog::release_line::release_line;
 use sdtd_catalog::{Catalog, ServiceDescriptor};
 
-use super::keys::{self, FILE, HOST, InventoryKey, InventoryKeyType, TOP, TOPIC};
+use super::keys::{self, FILE, HOST, InventoryKey, InventoryKeyType, TOP_LEVEL, TOPIC};
 use super::service_options::{
-    DataFolderLimit, MAX_PER_HOST, ServiceOption, ServiceOptionType, override_keys, role_keys,
-    service_options,
+    DataFolderLimit, MAX_INSTANCES_PER_HOST, ServiceOption, ServiceOptionType, override_keys,
+    role_keys, service_options,
 };
 
 /// Creates the JSON Schema (draft 2020-12) of an inventory, with the services of a catalog.
 #[must_use]
 pub fn inventory_schema(catalog: &Catalog) -> Json {
-    let mut top = object_schema(TOP, &["cluster", "hosts"], catalog);
+    let mut top = object_schema(TOP_LEVEL, &["cluster", "hosts"], catalog);
     top["anyOf"] = json!([{ "required": ["services"] }, { "required": ["apps"] }]);
     top["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     top["title"] = json!("An inventory of sdtd");
@@ -254,7 +254,7 @@ fn service_option_schema(
             json!({ "anyOf": [{ "const": "all" }, definition_reference("hosts"), definition_reference("variable")] })
         }
         ServiceOptionType::Count => count_schema(descriptor, option.name),
-        ServiceOptionType::PerHost => number_schema(1, i64::from(MAX_PER_HOST)),
+        ServiceOptionType::PerHost => number_schema(1, i64::from(MAX_INSTANCES_PER_HOST)),
         ServiceOptionType::Heap => definition_reference("size"),
         ServiceOptionType::Config => config_schema(descriptor),
         ServiceOptionType::Ports => {
@@ -389,7 +389,7 @@ mod tests {
     fn schema_describes_every_key_and_service() {
         let catalog = Catalog::load(&[]).expect("a good catalog");
         let schema = inventory_schema(&catalog);
-        for key in TOP {
+        for key in TOP_LEVEL {
             assert!(
                 schema["properties"][key.name]["description"].is_string(),
                 "{}",

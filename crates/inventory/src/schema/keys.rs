@@ -8,7 +8,7 @@
 pub(crate) enum InventoryKeyType {
     /// An identifier, such as a host or service name.
     Name,
-    /// Any text.
+    /// The key accepts any string.
     Text,
     /// A host name or IPv4 address.
     Address,
@@ -18,17 +18,17 @@ pub(crate) enum InventoryKeyType {
     Path,
     /// A port number.
     Port,
-    /// A number within bounds.
+    /// The key accepts an integer between a minimum and a maximum.
     Number(i64, i64),
     /// A size with its unit.
     Size,
     /// A duration with its unit.
     Time,
-    /// One of these values.
+    /// The key accepts one of the listed strings.
     OneOf(&'static [&'static str]),
-    /// Upstream keys and their values.
+    /// A map of the upstream software's config keys to their values.
     Config,
-    /// A folder, or several.
+    /// The key accepts a directory or a list of directories.
     Folders,
     /// Command-line options, one per list item.
     Options,
@@ -36,37 +36,37 @@ pub(crate) enum InventoryKeyType {
     Variables,
     /// Files by name: a path on the operator's machine, or a text.
     Files,
-    /// A map with these keys.
+    /// A nested map that accepts the listed keys.
     Mapping(&'static [InventoryKey]),
     /// A map by host: an address, or a map of host keys.
     Hosts,
-    /// A map by service.
+    /// A map from service names to their settings.
     Services,
-    /// A map by topic.
+    /// A map from topic names to their settings.
     Topics,
-    /// A map by job.
+    /// A map from job names to their settings.
     Jobs,
-    /// A map by connector.
+    /// A map from connector names to their settings.
     Connectors,
     /// A map by the title of a chart.
     Charts,
-    /// A map by app.
+    /// A map from app names to their settings.
     Apps,
     /// A number of instances, a list of hosts, or `all`.
     Placement,
-    /// `true` or `false`.
+    /// The key accepts `true` or `false`.
     Boolean,
     /// Secret variables by name: a text, a file, or nothing.
     SecretVariables,
-    /// A map by user.
+    /// A map from user names to their settings.
     Users,
-    /// A list of texts.
+    /// The key accepts a list of strings.
     Texts,
-    /// A text, or a list of them.
+    /// The key accepts a string or a list of strings.
     TextOrTexts,
     /// A list of networks, or such lists by service.
     Networks,
-    /// Anything.
+    /// The key accepts any YAML value.
     Anything,
 }
 
@@ -115,10 +115,10 @@ macro_rules! key_table {
 /// The inventory key under which upstream keys are set.
 pub(crate) const CONFIG: &str = "config";
 /// The ways to reach a host.
-pub(crate) const CONNECTIONS: &[&str] = &["ssh", "local"];
+pub(crate) const CONNECTION_TYPES: &[&str] = &["ssh", "local"];
 
 /// The values of `drills:`.
-pub(crate) const DRILLS: &[&str] = &["allowed", "refused"];
+pub(crate) const DRILL_POLICIES: &[&str] = &["allowed", "refused"];
 
 /// The keys of a user.
 pub(crate) const USER: &[InventoryKey] = &[
@@ -186,7 +186,7 @@ pub(crate) const FIREWALL: &[InventoryKey] = &[inventory_key(
 )];
 
 /// The keys at the top level of the file.
-pub(crate) const TOP: &[InventoryKey] = &[
+pub(crate) const TOP_LEVEL: &[InventoryKey] = &[
     inventory_key(
         "cluster",
         InventoryKeyType::Name,
@@ -264,7 +264,7 @@ pub(crate) const TOP: &[InventoryKey] = &[
     ),
     inventory_key(
         "drills",
-        InventoryKeyType::OneOf(DRILLS),
+        InventoryKeyType::OneOf(DRILL_POLICIES),
         "`allowed` if `sdtd drill` may put load on the cluster and break it on purpose; `refused` if not given.",
     ),
     inventory_key(
@@ -323,7 +323,7 @@ key_table! {
     ),
     Connection => inventory_key(
         "connection",
-        InventoryKeyType::OneOf(CONNECTIONS),
+        InventoryKeyType::OneOf(CONNECTION_TYPES),
         "`ssh`, or `local` for a directory on this machine with its own loopback address; `ssh` if not given.",
     ),
     Rack => inventory_key(
@@ -354,7 +354,7 @@ pub(crate) const JVM: InventoryKey = inventory_key(
     InventoryKeyType::Options,
     "Options of the Java virtual machine, such as `-XX:+UseZGC` or `-javaagent:{agent.jar}`. They override sdtd's own options; set the heap with `heap`.",
 );
-/// Environment variables.
+/// The inventory key that sets environment variables.
 pub(crate) const ENV: InventoryKey = inventory_key(
     "env",
     InventoryKeyType::Variables,
@@ -410,21 +410,21 @@ key_table! {
 }
 
 /// The minimum and maximum partition count of a topic.
-pub(crate) const PARTITIONS: (i64, i64) = (1, 100_000);
+pub(crate) const PARTITION_LIMITS: (i64, i64) = (1, 100_000);
 /// The minimum and maximum replication factor of a topic.
-pub(crate) const REPLICAS: (i64, i64) = (1, i16::MAX as i64);
+pub(crate) const REPLICATION_LIMITS: (i64, i64) = (1, i16::MAX as i64);
 
 key_table! {
     /// The keys of a topic.
     const TOPIC, enum TopicKey;
     Partitions => inventory_key(
         "partitions",
-        InventoryKeyType::Number(PARTITIONS.0, PARTITIONS.1),
+        InventoryKeyType::Number(PARTITION_LIMITS.0, PARTITION_LIMITS.1),
         "The number of partitions; 1 if not given. It can only grow.",
     ),
     Replication => inventory_key(
         "replication",
-        InventoryKeyType::Number(REPLICAS.0, REPLICAS.1),
+        InventoryKeyType::Number(REPLICATION_LIMITS.0, REPLICATION_LIMITS.1),
         "The number of replicas of each partition; 3 if not given, or one per server if there are fewer.",
     ),
     Config => inventory_key(
@@ -549,7 +549,7 @@ key_table! {
 }
 
 /// The values of an app's `runs:`.
-pub(crate) const RUNS: &[&str] = &["all", "one", "once"];
+pub(crate) const APP_RUN_MODES: &[&str] = &["all", "one", "once"];
 
 key_table! {
     /// The keys of an app.
@@ -591,7 +591,7 @@ key_table! {
     ),
     Runs => inventory_key(
         "runs",
-        InventoryKeyType::OneOf(RUNS),
+        InventoryKeyType::OneOf(APP_RUN_MODES),
         "Whether `all` instances run the command, `one` at a time, or the only one `once` for each version; `all` if not given.",
     ),
     Schedule => inventory_key(

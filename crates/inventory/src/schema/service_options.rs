@@ -13,9 +13,9 @@ use super::keys::{ENV, FILES, InventoryKey, InventoryKeyType, JVM, OVERRIDE, PRO
 /// What a key of a service means, and so how it is read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ServiceOptionType<'a> {
-    /// A known version.
+    /// The service's version, which must be a known one.
     Version,
-    /// A package file.
+    /// The path of a user-supplied package file for the service.
     Package,
     /// `all`, or a list of hosts.
     On,
@@ -23,15 +23,15 @@ pub(crate) enum ServiceOptionType<'a> {
     Count,
     /// The number of instances on each host.
     PerHost,
-    /// A size.
+    /// The service's heap size, with its unit.
     Heap,
-    /// Upstream keys.
+    /// A map of the upstream software's config keys to their values.
     Config,
-    /// Ports by name.
+    /// The service's port numbers, by port name.
     Ports,
     /// A folder, or a list of folders if the limit allows several.
     Data(DataFolderLimit),
-    /// Overrides by host.
+    /// Overrides of the service's values, by host.
     Hosts,
     /// JVM options, environment variables or files for the service's processes.
     Process(InventoryKeyType),
@@ -49,13 +49,25 @@ pub(crate) enum DataFolderLimit {
 }
 
 /// The inventory key for the number of a role's instances on each host, and its maximum.
-pub(crate) const PER_HOST: &str = "per_host";
-pub(crate) const MAX_PER_HOST: u16 = 16;
+pub(crate) const INSTANCES_PER_HOST_KEY: &str = "per_host";
+pub(crate) const MAX_INSTANCES_PER_HOST: u16 = 16;
 
 /// The keys under a service in an inventory that mean the same for all services.
 pub const COMMON_SERVICE_KEYS: &[&str] = &[
-    "version", "package", "on", PER_HOST, "heap", "cache", "config", "ports", "data", JVM.name,
-    ENV.name, FILES.name, "roles", "hosts",
+    "version",
+    "package",
+    "on",
+    INSTANCES_PER_HOST_KEY,
+    "heap",
+    "cache",
+    "config",
+    "ports",
+    "data",
+    JVM.name,
+    ENV.name,
+    FILES.name,
+    "roles",
+    "hosts",
 ];
 
 /// An inventory key of a service, with the type of its value and its help text.
@@ -79,7 +91,7 @@ pub(crate) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
 
     if allows_several_per_host(descriptor) {
         add(
-            PER_HOST,
+            INSTANCES_PER_HOST_KEY,
             ServiceOptionType::PerHost,
             "How many instances a host may have, each with its own ports and folders; 1 if not given.",
         );

@@ -29,14 +29,14 @@ pub struct InventoryDraft {
 /// The hosts of a new inventory: those to reach over SSH, or a number of hosts on this machine.
 #[derive(Debug, Clone)]
 pub enum DraftHosts {
-    /// Reached over SSH.
+    /// The new cluster's hosts are reached over SSH.
     Ssh {
         /// The SSH login name; `None` uses the user's SSH configuration.
         user: Option<String>,
-        /// Names and addresses.
+        /// The name and the address of each host.
         hosts: Vec<(HostName, String)>,
     },
-    /// This number of hosts on this machine.
+    /// A number of hosts that all run on the operator's machine.
     Local(u16),
 }
 

@@ -24,7 +24,7 @@ pub enum EditError {
     NotScalar {
         /// The dotted path of the key.
         path: String,
-        /// The line of the value.
+        /// The inventory's line with the value that can't be edited.
         line: usize,
         /// The type of the value, such as `a list`.
         kind: &'static str,
@@ -42,7 +42,7 @@ pub enum EditError {
     Variable {
         /// The dotted path of the key.
         path: String,
-        /// The line of the value.
+        /// The inventory's line with the value that can't be edited.
         line: usize,
         /// The value as written, quoted for messages.
         value: String,
@@ -298,7 +298,7 @@ fn set_json(tree: &mut Json, path: &[&str], new: Json) {
 mod tests {
     use super::*;
 
-    const PATH: [&str; 3] = ["services", "db", "nodes"];
+    const KEY_PATH: [&str; 3] = ["services", "db", "nodes"];
 
     #[test]
     fn set_scalar_changes_only_the_value() {
@@ -334,7 +334,7 @@ mod tests {
                 "services:\n  db:\n    nodes: 5\n    x: 1\n",
             ),
         ] {
-            assert_eq!(set_scalar(before, &PATH, "5").as_deref(), Ok(after));
+            assert_eq!(set_scalar(before, &KEY_PATH, "5").as_deref(), Ok(after));
         }
     }
 
@@ -362,7 +362,7 @@ mod tests {
                 "services:\n  db:\n    nodes:\n    - a\n    - b\n    - c\n",
             ),
         ] {
-            let list = set_list(before, &PATH, &["a", "b", "c"]);
+            let list = set_list(before, &KEY_PATH, &["a", "b", "c"]);
             assert_eq!(list.as_deref(), Ok(after));
         }
         for other in [
@@ -371,7 +371,10 @@ mod tests {
             "x: &l [a]\nservices: { db: { nodes: *l } }",
             "services: { db: { nodes: \"${N}\" } }",
         ] {
-            assert!(set_list(other, &PATH, &["a", "b", "c"]).is_err(), "{other}");
+            assert!(
+                set_list(other, &KEY_PATH, &["a", "b", "c"]).is_err(),
+                "{other}"
+            );
         }
     }
 
@@ -401,7 +404,7 @@ mod tests {
                 "by hand",
             ),
         ] {
-            let error = set_scalar(text, &PATH, "5").expect_err(text);
+            let error = set_scalar(text, &KEY_PATH, "5").expect_err(text);
             assert!(error.to_string().contains(message), "{text}: {error}");
         }
     }

@@ -56,7 +56,7 @@ struct HostSwap<'a> {
 struct TextReplacement {
     /// The dotted path of the affected key, for errors.
     path: String,
-    /// The bytes to replace.
+    /// The byte range to replace in the inventory's text.
     range: Range<usize>,
     new: String,
 }

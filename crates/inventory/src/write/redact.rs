@@ -3,7 +3,7 @@
 //! A value is a secret if its key or variable has a name such as `password`, or if it looks like a
 //! secret. Under `config`, `env`, `jvm` and `args`, every variable's value counts as a secret.
 
-use sdtd_model::secret::{DOTS, is_secret_key, mask_all, secret_parts};
+use sdtd_model::secret::{SECRET_MASK, is_secret_key, mask_all, secret_parts};
 
 use crate::yaml::tree::{self, MapEntry, YamlNode, YamlValue};
 use crate::yaml::variables::{self, InventoryVariables};
@@ -156,7 +156,7 @@ impl SecretSearch<'_> {
         // From the end, so that the earlier ranges stay valid.
         for (start, end) in self.places.iter().rev() {
             if out.get(*start..*end).is_some() {
-                out.replace_range(*start..*end, DOTS);
+                out.replace_range(*start..*end, SECRET_MASK);
             }
         }
 

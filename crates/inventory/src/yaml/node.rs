@@ -20,7 +20,7 @@ pub enum YamlValue {
     Null,
     /// A string, number or boolean, kept as text.
     Scalar(YamlScalar),
-    /// A list.
+    /// A YAML sequence (list) of nodes.
     Seq(Vec<YamlNode>),
     /// A map with unique keys, in the order written.
     Map(Vec<MapEntry>),
@@ -29,7 +29,7 @@ pub enum YamlValue {
 /// A YAML scalar: its text before and after variables were replaced, and whether it was quoted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct YamlScalar {
-    /// The text, with variables replaced.
+    /// The scalar's text, with variables replaced.
     pub text: String,
     /// Whether the scalar was quoted or a block scalar.
     pub quoted: bool,
@@ -40,7 +40,7 @@ pub struct YamlScalar {
 /// An entry of a YAML map: its key, the key's position, and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MapEntry {
-    /// The key.
+    /// The key of the map entry.
     pub key: String,
     /// The key's position.
     pub key_span: SourceSpan,

@@ -27,7 +27,7 @@ struct OpenNode {
     key: Option<(String, SourceSpan)>,
     /// The maps of `<<` keys, which are merged when this map ends.
     merged: Vec<YamlNode>,
-    /// The keys so far, with their positions.
+    /// The map's keys that were read so far, with their positions.
     keys: HashMap<String, SourceSpan>,
     /// The size of this subtree, counted against `MAX_NODES`.
     size: usize,

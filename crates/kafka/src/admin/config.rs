@@ -16,10 +16,10 @@ use super::client::KafkaClient;
 use super::metadata::ClusterMetadata;
 use crate::wire::{BrokerRefusal, Result, check_refusals, to_str_bytes};
 
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-const SET: i8 = 0;
-const DELETE: i8 = 1;
+const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
+const SET_OPERATION: i8 = 0;
+const DELETE_OPERATION: i8 = 1;
 /// The setting that says how many replicas must be in sync for writes with acks=all.
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 /// A topic with at most this replication factor needs `min.insync.replicas=1` to accept writes
@@ -29,9 +29,9 @@ pub(crate) const LOW_REPLICATION_FACTOR: usize = 2;
 /// A resource that has settings: a topic, a broker, or all brokers together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
-    /// A topic.
+    /// The configs of the topic with this name.
     Topic(String),
-    /// One broker.
+    /// The configs of the broker with this ID.
     Broker(i32),
     /// The defaults of all brokers, which the cluster stores.
     AllBrokers,
@@ -40,17 +40,17 @@ pub enum ConfigResource {
 impl ConfigResource {
     fn to_wire(&self) -> (i8, String) {
         match self {
-            Self::Topic(name) => (TOPIC, name.clone()),
-            Self::Broker(id) => (BROKER, id.to_string()),
-            Self::AllBrokers => (BROKER, String::new()),
+            Self::Topic(name) => (TOPIC_RESOURCE, name.clone()),
+            Self::Broker(id) => (BROKER_RESOURCE, id.to_string()),
+            Self::AllBrokers => (BROKER_RESOURCE, String::new()),
         }
     }
 
     fn from_wire(kind: i8, name: &str) -> Option<Self> {
         match (kind, name) {
-            (TOPIC, name) => Some(Self::Topic(name.to_owned())),
-            (BROKER, "") => Some(Self::AllBrokers),
-            (BROKER, id) => Some(Self::Broker(id.parse().ok()?)),
+            (TOPIC_RESOURCE, name) => Some(Self::Topic(name.to_owned())),
+            (BROKER_RESOURCE, "") => Some(Self::AllBrokers),
+            (BROKER_RESOURCE, id) => Some(Self::Broker(id.parse().ok()?)),
             _ => None,
         }
     }
@@ -69,7 +69,7 @@ impl fmt::Display for ConfigResource {
 /// Where the value of a setting comes from, such as the topic, the broker's file, or the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigSource {
-    /// Set on this topic.
+    /// The value is a topic-level override.
     Topic,
     /// A dynamic per-broker config, stored by the cluster.
     Broker,
@@ -77,7 +77,7 @@ pub enum ConfigSource {
     AllBrokers,
     /// A static config from the broker's properties file.
     File,
-    /// Kafka's default.
+    /// The value is Kafka's built-in default.
     Default,
     /// Another source, by its number in the protocol.
     Other(i8),
@@ -297,8 +297,8 @@ fn read_config_entry(raw: &DescribeConfigsResourceResult) -> ConfigEntry {
 
 fn to_alterable_config(change: &ConfigAlteration) -> AlterableConfig {
     let (name, operation, value) = match change {
-        ConfigAlteration::Set(name, value) => (name, SET, Some(to_str_bytes(value))),
-        ConfigAlteration::Delete(name) => (name, DELETE, None),
+        ConfigAlteration::Set(name, value) => (name, SET_OPERATION, Some(to_str_bytes(value))),
+        ConfigAlteration::Delete(name) => (name, DELETE_OPERATION, None),
     };
     AlterableConfig::default()
         .with_name(to_str_bytes(name))

@@ -24,12 +24,12 @@ use crate::wire::{
 };
 
 /// The last version of `FindCoordinator` that asks for a single group.
-const FIND_ONE_GROUP: i16 = 3;
+const FIND_ONE_GROUP_VERSION: i16 = 3;
 /// The last version of `OffsetCommit` that names topics and does not use the new rebalance
 /// protocol.
-const COMMIT_BY_NAME: i16 = 8;
+const COMMIT_BY_NAME_VERSION: i16 = 8;
 /// The last version of `OffsetFetch` that asks for a single group.
-const FETCH_ONE_GROUP: i16 = 7;
+const FETCH_ONE_GROUP_VERSION: i16 = 7;
 
 /// The group, coordinator, member ID and generation with which a client sends group requests.
 #[derive(Debug, Clone)]
@@ -75,7 +75,9 @@ pub(crate) trait GroupOffsets: Sync {
     /// `__consumer_offsets`.
     async fn find_coordinator(&self, group: &str) -> Result<i32> {
         let request = FindCoordinatorRequest::default().with_key(to_str_bytes(group));
-        let response = self.ask_any_broker(&request, FIND_ONE_GROUP).await?;
+        let response = self
+            .ask_any_broker(&request, FIND_ONE_GROUP_VERSION)
+            .await?;
         // The broker's own message only repeats the error's name.
         check_group_error(group, response.error_code)?;
         Ok(response.node_id.0)
@@ -90,7 +92,7 @@ pub(crate) trait GroupOffsets: Sync {
     ) -> Result<()> {
         let request = commit_request(identity, offsets, metadata);
         let response = self
-            .ask_broker(identity.coordinator, &request, COMMIT_BY_NAME)
+            .ask_broker(identity.coordinator, &request, COMMIT_BY_NAME_VERSION)
             .await?;
 
         for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
@@ -119,7 +121,7 @@ pub(crate) trait GroupOffsets: Sync {
             .with_group_id(group_id(&group.name))
             .with_topics(None);
         let response = self
-            .ask_broker(coordinator, &request, FETCH_ONE_GROUP)
+            .ask_broker(coordinator, &request, FETCH_ONE_GROUP_VERSION)
             .await?;
         check_group_error(&group.name, response.error_code)?;
 

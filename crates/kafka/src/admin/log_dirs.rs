@@ -18,7 +18,7 @@ pub struct LogDir {
 /// A replica in a log directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogDirReplica {
-    /// The topic.
+    /// The topic that the replica belongs to.
     pub topic: String,
     /// The partition's index.
     pub partition: i32,

@@ -15,15 +15,15 @@ use kafka_protocol::messages::{
 use super::client::KafkaClient;
 use crate::wire::{BrokerRefusal, Result, check_error_code, check_refusals, topic_name};
 
-const PREFERRED: i8 = 0;
+const PREFERRED_ELECTION: i8 = 0;
 /// The election type that lets any live replica lead, even one outside the ISR.
-const UNCLEAN: i8 = 1;
+const UNCLEAN_ELECTION: i8 = 1;
 
 /// A partition that the controller is moving, with all its replicas and those being added and
 /// removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OngoingReassignment {
-    /// The topic.
+    /// The topic of the partition that is being reassigned.
     pub topic: String,
     /// The partition's index.
     pub partition: i32,
@@ -38,7 +38,7 @@ pub struct OngoingReassignment {
 /// A request to move a partition's replicas to certain brokers, or to cancel such a move.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaMove {
-    /// The topic.
+    /// The topic of the partition to reassign.
     pub topic: String,
     /// The partition's index.
     pub partition: i32,
@@ -138,7 +138,7 @@ impl KafkaClient {
         &self,
         topics: Option<&BTreeMap<String, Vec<i32>>>,
     ) -> Result<()> {
-        self.elect_leaders(PREFERRED, topics).await
+        self.elect_leaders(PREFERRED_ELECTION, topics).await
     }
 
     /// Elects any live replica as the leader of leaderless partitions. Messages that the new leader
@@ -147,7 +147,7 @@ impl KafkaClient {
     /// # Errors
     /// [`crate::BrokerError::Refused`] lists all partitions of which no replica can lead now.
     pub async fn elect_unclean_leaders(&self, topics: &BTreeMap<String, Vec<i32>>) -> Result<()> {
-        self.elect_leaders(UNCLEAN, Some(topics)).await
+        self.elect_leaders(UNCLEAN_ELECTION, Some(topics)).await
     }
 
     /// Requests a preferred or unclean leader election. `ELECTION_NOT_NEEDED` is no error.

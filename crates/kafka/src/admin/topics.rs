@@ -21,7 +21,7 @@ use crate::wire::{
 };
 
 /// The last version of `DeleteTopics` that names topics, rather than using their IDs.
-const DELETE_BY_NAME: i16 = 5;
+const DELETE_BY_NAME_VERSION: i16 = 5;
 
 /// A topic to create, with either a number of replicas or the brokers of each partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -90,7 +90,7 @@ impl KafkaClient {
         let request = DeleteTopicsRequest::default()
             .with_topic_names(names.iter().map(|n| topic_name(n)).collect())
             .with_timeout_ms(self.change_timeout_ms());
-        self.send_to_controller(&request, DELETE_BY_NAME, |response| {
+        self.send_to_controller(&request, DELETE_BY_NAME_VERSION, |response| {
             check_refusals(response.responses.iter().map(|t| {
                 let name = t
                     .name

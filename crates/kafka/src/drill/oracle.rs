@@ -296,7 +296,7 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
 fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Vec<String> {
     let mut problems = Vec::new();
     for phase in phases {
-        if evidence.stalls && phase.name == DURING {
+        if evidence.stalls && phase.name == PHASE_DURING {
             continue;
         }
         let LoadPhase {
@@ -317,10 +317,10 @@ fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Ve
     problems
 }
 
-const BEFORE: &str = "before";
-const DURING: &str = "during";
-const AFTER: &str = "after";
-const WHOLE: &str = "whole";
+const PHASE_BEFORE: &str = "before";
+const PHASE_DURING: &str = "during";
+const PHASE_AFTER: &str = "after";
+const PHASE_WHOLE: &str = "whole";
 
 /// Returns message counts and pauses for the whole load and, if there was a fault, for before,
 /// during and after it.
@@ -331,11 +331,11 @@ fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
 
     let mut spans = Vec::new();
     if let Some(TimeWindow { from, to }) = evidence.window {
-        spans.push((BEFORE, began, from));
-        spans.push((DURING, from, to));
-        spans.push((AFTER, to, ended));
+        spans.push((PHASE_BEFORE, began, from));
+        spans.push((PHASE_DURING, from, to));
+        spans.push((PHASE_AFTER, to, ended));
     }
-    spans.push((WHOLE, began, ended.saturating_add(1)));
+    spans.push((PHASE_WHOLE, began, ended.saturating_add(1)));
     spans
         .into_iter()
         .map(|(name, from, to)| summarize_phase(record, name, from, to))

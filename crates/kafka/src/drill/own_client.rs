@@ -33,7 +33,7 @@ use super::load_client::{
 };
 use crate::direct_access::DirectDialer;
 use crate::driver::KafkaDriver;
-use crate::members::{CLIENT, brokers_of};
+use crate::members::{CLIENT_PORT_NAME, brokers_of};
 use crate::messaging::client::MessagingClient;
 use crate::messaging::consumer::{MissingOffset, consume_topic};
 use crate::messaging::producer::TopicProducer;
@@ -61,7 +61,8 @@ impl OwnClient {
     /// The request's own dialer can't be used: it goes through SSH, which a fault may break, and
     /// which is closed before a load begins.
     pub fn for_service(request: DriverRequest<'_>) -> Self {
-        let has_tls = brokers_of(request).any(|broker| broker.tls_ports.contains_key(CLIENT));
+        let has_tls =
+            brokers_of(request).any(|broker| broker.tls_ports.contains_key(CLIENT_PORT_NAME));
         // If sdtd has no certificate, the request's dialer has already reported the cause.
         let identity = request.credentials.identity().unwrap_or_default();
 

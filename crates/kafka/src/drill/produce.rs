@@ -15,7 +15,7 @@ use super::message::{message_key, message_payload};
 use super::shared_load_state::SharedLoadState;
 
 /// The pause between two checks whether messages are due.
-const TICK: Duration = Duration::from_millis(5);
+const TICK_INTERVAL: Duration = Duration::from_millis(5);
 /// The largest backlog, in milliseconds' worth of messages, that is sent to catch up after a delay.
 /// The rest is skipped.
 const MAX_BACKLOG_MS: u64 = 1000;
@@ -75,7 +75,7 @@ pub fn produce_messages(
                 Err(SendError::Refused(why)) => return Err(why),
             }
         }
-        std::thread::sleep(TICK);
+        std::thread::sleep(TICK_INTERVAL);
     }
 
     let ended = clock.now_ms();

@@ -33,7 +33,7 @@ impl BrokerSetting {
 pub struct SettingAlteration {
     /// The key of the setting.
     pub key: String,
-    /// The value in effect now.
+    /// The setting's current value on the running broker.
     pub from: String,
     /// The per-broker value to set; `None` deletes the per-broker value.
     pub to: Option<String>,
@@ -83,7 +83,7 @@ impl fmt::Display for SettingAlteration {
 /// What to do about the settings of one running broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DynamicConfigDecision {
-    /// The changes to make.
+    /// The changes to make to the running broker's settings.
     pub alter: Vec<SettingAlteration>,
     /// Settings that differ and can't be changed while the broker runs.
     pub not: Vec<String>,
@@ -273,17 +273,17 @@ mod tests {
     use super::*;
     use sdtd_catalog::parse_dynamic_keys;
 
-    const IO: &str = "num.io.threads";
+    const IO_THREADS: &str = "num.io.threads";
 
     /// A broker with these values, by key and source.
     fn broker(values: &[(&str, ConfigSource, &str)]) -> BTreeMap<String, BrokerSetting> {
         let defaults = [
-            (IO, ConfigSource::Default, "8"),
+            (IO_THREADS, ConfigSource::Default, "8"),
             ("log.retention.hours", ConfigSource::Default, "168"),
         ];
         let mut all = BTreeMap::new();
         for key in [
-            IO,
+            IO_THREADS,
             "log.retention.ms",
             "log.retention.hours",
             "message.max.bytes",
@@ -305,7 +305,7 @@ mod tests {
         inventory_keys: &[&str],
     ) -> DynamicConfig {
         let keys = format!(
-            "{IO}\nlog.retention.ms\nlog.retention.hours log.retention.ms 3600000\nmessage.max.bytes\n"
+            "{IO_THREADS}\nlog.retention.ms\nlog.retention.hours log.retention.ms 3600000\nmessage.max.bytes\n"
         );
         let own = |pairs: &[(&str, &str)]| {
             let pair = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
@@ -339,31 +339,31 @@ mod tests {
 
     #[test]
     fn file_change_is_applied_live_and_reverted() {
-        let four = (IO, ConfigSource::File, "4");
-        let more = desired_config(&[(IO, "4")], &[(IO, "6")], &[IO]);
+        let four = (IO_THREADS, ConfigSource::File, "4");
+        let more = desired_config(&[(IO_THREADS, "4")], &[(IO_THREADS, "6")], &[IO_THREADS]);
         assert_eq!(judged(&[four], &more), "set num.io.threads 4 -> 6");
-        let given = (IO, ConfigSource::Broker, "6");
-        let written = desired_config(&[(IO, "6")], &[(IO, "6")], &[IO]);
+        let given = (IO_THREADS, ConfigSource::Broker, "6");
+        let written = desired_config(&[(IO_THREADS, "6")], &[(IO_THREADS, "6")], &[IO_THREADS]);
         assert_eq!(judged(&[four, given], &written), "");
         // The key was removed from the inventory: the value from the broker's start applies again.
-        let gone = desired_config(&[(IO, "6")], &[(IO, "4")], &[]);
+        let gone = desired_config(&[(IO_THREADS, "6")], &[(IO_THREADS, "4")], &[]);
         assert_eq!(
             judged(&[four, given], &gone),
             "delete num.io.threads 6 -> 4"
         );
         // The broker was started with a value that the new file no longer sets: use the default.
-        let six = (IO, ConfigSource::File, "6");
-        let none = desired_config(&[(IO, "6")], &[], &[]);
+        let six = (IO_THREADS, ConfigSource::File, "6");
+        let none = desired_config(&[(IO_THREADS, "6")], &[], &[]);
         assert_eq!(judged(&[six], &none), "set num.io.threads 6 -> 8");
     }
 
     #[test]
     fn override_is_deleted_once_broker_started_with_same_value() {
         let started = [
-            (IO, ConfigSource::File, "6"),
-            (IO, ConfigSource::Broker, "6"),
+            (IO_THREADS, ConfigSource::File, "6"),
+            (IO_THREADS, ConfigSource::Broker, "6"),
         ];
-        let same = desired_config(&[(IO, "6")], &[(IO, "6")], &[IO]);
+        let same = desired_config(&[(IO_THREADS, "6")], &[(IO_THREADS, "6")], &[IO_THREADS]);
         let again = "delete num.io.threads 6 is taken from its file again";
         assert_eq!(judged(&started, &same), again);
         assert!(decide_changes(&broker(&started), &same).left);
@@ -372,13 +372,13 @@ mod tests {
     #[test]
     fn foreign_override_is_kept_unless_inventory_sets_key() {
         let theirs = [
-            (IO, ConfigSource::File, "4"),
-            (IO, ConfigSource::Broker, "9"),
+            (IO_THREADS, ConfigSource::File, "4"),
+            (IO_THREADS, ConfigSource::Broker, "9"),
         ];
-        let unsaid = desired_config(&[(IO, "4")], &[(IO, "4")], &[]);
+        let unsaid = desired_config(&[(IO_THREADS, "4")], &[(IO_THREADS, "4")], &[]);
         assert_eq!(judged(&theirs, &unsaid), "");
         assert!(!decide_changes(&broker(&theirs), &unsaid).left);
-        let said = desired_config(&[(IO, "4")], &[(IO, "4")], &[IO]);
+        let said = desired_config(&[(IO_THREADS, "4")], &[(IO_THREADS, "4")], &[IO_THREADS]);
         let judged_said = decide_changes(&broker(&theirs), &said);
         assert_eq!(
             describe_changes(&judged_said),
@@ -387,8 +387,8 @@ mod tests {
         assert!(judged_said.alter[0].is_restart_useless);
         // The same holds for a foreign cluster-wide default, which a per-broker value overrides.
         let all = [
-            (IO, ConfigSource::File, "4"),
-            (IO, ConfigSource::AllBrokers, "9"),
+            (IO_THREADS, ConfigSource::File, "4"),
+            (IO_THREADS, ConfigSource::AllBrokers, "9"),
         ];
         assert_eq!(judged(&all, &unsaid), "");
         assert_eq!(judged(&all, &said), "set num.io.threads 9 -> 4");
@@ -423,10 +423,10 @@ mod tests {
 
     #[test]
     fn change_that_cannot_be_applied_live_needs_restart() {
-        let mut broker = broker(&[(IO, ConfigSource::File, "4")]);
-        broker.get_mut(IO).unwrap().is_dynamic = false;
-        let more = desired_config(&[(IO, "4")], &[(IO, "6")], &[IO]);
-        assert_eq!(decide_changes(&broker, &more).not, [IO]);
+        let mut broker = broker(&[(IO_THREADS, ConfigSource::File, "4")]);
+        broker.get_mut(IO_THREADS).unwrap().is_dynamic = false;
+        let more = desired_config(&[(IO_THREADS, "4")], &[(IO_THREADS, "6")], &[IO_THREADS]);
+        assert_eq!(decide_changes(&broker, &more).not, [IO_THREADS]);
         // The key has no default that could be set as an override.
         let file = ("message.max.bytes", ConfigSource::File, "9");
         let none = desired_config(&[("message.max.bytes", "9")], &[], &[]);
@@ -437,7 +437,7 @@ mod tests {
     #[test]
     fn large_change_is_split_into_doubling_or_halving_steps() {
         let alter = |end: &str| SettingAlteration {
-            key: IO.to_owned(),
+            key: IO_THREADS.to_owned(),
             from: String::new(),
             to: None,
             end: end.to_owned(),

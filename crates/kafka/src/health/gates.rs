@@ -15,8 +15,8 @@ use super::partitions::{self, BrokerReadiness};
 use crate::admin::{ClusterMetadata, ConfigResource, KafkaClient};
 use crate::kraft::controllers;
 use crate::members::{
-    CLIENT, MAX_LISTED_AT_RISK, MAX_LISTED_PARTITIONS, client_of_member, expected_broker_ids,
-    is_broker, member_id, missing_node_id, node_ids,
+    CLIENT_PORT_NAME, MAX_LISTED_AT_RISK, MAX_LISTED_PARTITIONS, client_of_member,
+    expected_broker_ids, is_broker, member_id, missing_node_id, node_ids,
 };
 use crate::wire::{BrokerEndpoint, Result};
 
@@ -81,8 +81,8 @@ pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<P
     };
 
     let advertised = BrokerEndpoint::new(&broker.host, broker.port);
-    let is_expected =
-        member.address == broker.host && member.port_for_probes(CLIENT) == Some(broker.port);
+    let is_expected = member.address == broker.host
+        && member.port_for_probes(CLIENT_PORT_NAME) == Some(broker.port);
     if is_expected || is_broker_at(driver_request, id, &advertised).await {
         return Ok(ProbeAnswer::Yes(None));
     }

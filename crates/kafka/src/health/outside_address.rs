@@ -21,7 +21,7 @@ use crate::members::{member_id, missing_node_id};
 use crate::wire::{BrokerEndpoint, BrokerError, Result};
 
 /// The name of the brokers' port for outside clients.
-const OUTSIDE: &str = "outside";
+const OUTSIDE_PORT_NAME: &str = "outside";
 /// The request timeout, after which the address counts as unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,7 +36,7 @@ pub(crate) async fn probe_outside_address(
         return Ok(missing_node_id());
     };
     let endpoint = member.outside.as_ref().and_then(|at| at.parse().ok());
-    let port = member.ports.get(OUTSIDE).copied();
+    let port = member.ports.get(OUTSIDE_PORT_NAME).copied();
     let (Some(endpoint), Some(port)) = (endpoint, port) else {
         return Ok(ProbeAnswer::Broken("it has no outside address".to_owned()));
     };

@@ -11,7 +11,7 @@ use crate::admin::{ClusterMetadata, PartitionMetadata};
 /// One partition's leader and replicas, with the name of its topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionState {
-    /// The topic.
+    /// The name of the partition's topic.
     pub topic: String,
     /// The partition's leader and replicas.
     pub partition: PartitionMetadata,

@@ -12,7 +12,7 @@ use crate::members::{client_of_brokers, member_id, missing_node_id, node_ids};
 use crate::wire::{BrokerEndpoint, BrokerError, Result};
 
 /// The name of the controllers' port.
-pub const CONTROLLER: &str = "controller";
+pub const CONTROLLER_PORT_NAME: &str = "controller";
 /// The lag in milliseconds up to which a voter counts as in sync. To allow for slow hosts, it is
 /// twice `controller.quorum.fetch.timeout.ms`, after which a voter starts an election.
 pub const MAX_VOTER_LAG_MS: i64 = 4000;
@@ -27,12 +27,14 @@ pub fn controllers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Item =
 
 /// Whether an instance is a KRaft controller, that is, whether it has a controller port.
 pub fn is_controller(member: &InstanceView) -> bool {
-    member.port_for_probes(CONTROLLER).is_some()
+    member.port_for_probes(CONTROLLER_PORT_NAME).is_some()
 }
 
 /// Returns a controller's endpoint. The port is 0 if the instance is no controller.
 pub fn controller_endpoint(member: &InstanceView) -> BrokerEndpoint {
-    let port = member.port_for_probes(CONTROLLER).unwrap_or_default();
+    let port = member
+        .port_for_probes(CONTROLLER_PORT_NAME)
+        .unwrap_or_default();
     BrokerEndpoint::new(&member.address, port)
 }
 

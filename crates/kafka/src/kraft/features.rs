@@ -39,7 +39,7 @@ pub const UPGRADE_BLOCKED_HELP: &str = "all registered brokers and controllers m
 /// The feature that enables a dynamic quorum. It is raised in a separate request, after the others.
 const KRAFT_VERSION_FEATURE: &str = "kraft.version";
 /// The `UpdateFeatures` upgrade type for raising a feature.
-const UPGRADE: i8 = 1;
+const FEATURE_UPGRADE_TYPE: i8 = 1;
 /// After how many milliseconds without a fetch an observer counts as stopped.
 const OBSERVER_TIMEOUT_MS: i64 = 60_000;
 /// The `DescribeCluster` endpoint type that lists brokers rather than controllers.
@@ -314,7 +314,7 @@ fn update_request(client: &KafkaClient, levels: &FeatureLevels) -> UpdateFeature
         FeatureUpdateKey::default()
             .with_feature(to_str_bytes(name))
             .with_max_version_level(*to)
-            .with_upgrade_type(UPGRADE)
+            .with_upgrade_type(FEATURE_UPGRADE_TYPE)
     });
     UpdateFeaturesRequest::default()
         .with_timeout_ms(client.change_timeout_ms())

@@ -24,7 +24,7 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::{InstanceView, VoterChange};
 
 use super::controllers::{
-    CONTROLLER, MAX_VOTER_LAG_MS, controller_endpoint, describe_lagging, describe_quorum,
+    CONTROLLER_PORT_NAME, MAX_VOTER_LAG_MS, controller_endpoint, describe_lagging, describe_quorum,
     is_controller,
 };
 use crate::admin::{ControllerQuorum, QuorumMember as Voter};
@@ -65,7 +65,7 @@ impl Voters for KafkaDriver {
 /// The next step of a change of voters.
 #[derive(Debug, PartialEq)]
 enum VoterChangeStep {
-    /// The change is complete.
+    /// The change of voters is complete.
     Done,
     /// The next request has to wait, for this reason.
     Wait(String),
@@ -405,8 +405,8 @@ pub(crate) async fn send_to_active_controller<R: KafkaRequest>(
 /// port.
 fn controller_listeners(member: &InstanceView) -> impl Iterator<Item = (&'static str, u16)> {
     let listeners = [
-        ("CONTROLLER", member.ports.get(CONTROLLER)),
-        ("CONTROLLERS", member.tls_ports.get(CONTROLLER)),
+        ("CONTROLLER", member.ports.get(CONTROLLER_PORT_NAME)),
+        ("CONTROLLERS", member.tls_ports.get(CONTROLLER_PORT_NAME)),
     ];
     listeners
         .into_iter()
@@ -528,7 +528,7 @@ mod tests {
         );
     }
 
-    /// Controller 2 at this address.
+    /// Returns the controller with ID 2, at `address`.
     fn member(address: &str) -> InstanceView {
         InstanceView {
             tls_ports: BTreeMap::new(),
@@ -537,7 +537,7 @@ mod tests {
             address: address.to_owned(),
             local_address: String::new(),
             outside: None,
-            ports: [(CONTROLLER.to_owned(), 9093)].into(),
+            ports: [(CONTROLLER_PORT_NAME.to_owned(), 9093)].into(),
             version: String::new(),
             unit: String::new(),
             user: None,

@@ -52,7 +52,7 @@ const MAX_UNCHECKED_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) enum MissingOffset {
     /// Continue at the nearest valid offset, and report that in a note.
     Skip,
-    /// Fail with an error.
+    /// The consumer fails if its offset is out of range.
     Fail,
 }
 
@@ -105,7 +105,7 @@ pub(crate) async fn consume_topic(
 enum NextRead {
     /// At a position whose offset must be looked up first.
     Lookup(LogPosition),
-    /// At this offset.
+    /// The consumer fetches from this offset next.
     Fetch(i64),
     /// At `offset`, or at the first message after `time_ms` if that is earlier.
     Rewind { offset: i64, time_ms: i64 },

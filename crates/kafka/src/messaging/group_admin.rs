@@ -19,11 +19,11 @@ use crate::wire::response_body::decode_response;
 use crate::wire::{Result, check_error_code};
 
 /// The protocol type of consumers, and also the type of groups that use KIP-848.
-pub(super) const CONSUMER: &str = "consumer";
+pub(super) const CONSUMER_PROTOCOL: &str = "consumer";
 /// The type of Kafka Streams' own groups (KIP-1071). Their offsets are read, but not their members.
-const STREAMS: &str = "streams";
+const STREAMS_PROTOCOL: &str = "streams";
 /// The first version of `OffsetFetch` that asks for several groups (KIP-709, Kafka 3.0).
-const FETCH_MANY_GROUPS: i16 = 8;
+const FETCH_MANY_GROUPS_VERSION: i16 = 8;
 const GROUPS_PER_REQUEST: usize = 1000;
 
 impl MessagingClient {
@@ -40,12 +40,14 @@ impl MessagingClient {
         let mut classic = Vec::new();
         let mut incremental = Vec::new();
         for group in listed.groups {
-            if !["", CONSUMER, STREAMS].contains(&group.protocol_type.as_str()) {
+            if !["", CONSUMER_PROTOCOL, STREAMS_PROTOCOL].contains(&group.protocol_type.as_str()) {
                 continue;
             }
-            if group.group_state.as_str() == "Empty" || group.protocol_type.as_str() == STREAMS {
+            if group.group_state.as_str() == "Empty"
+                || group.protocol_type.as_str() == STREAMS_PROTOCOL
+            {
                 groups.push(group_without_members(&group.group_id, &group.group_state));
-            } else if group.group_type.eq_ignore_ascii_case(CONSUMER) {
+            } else if group.group_type.eq_ignore_ascii_case(CONSUMER_PROTOCOL) {
                 incremental.push(group.group_id);
             } else {
                 classic.push(group.group_id);
@@ -87,7 +89,7 @@ impl MessagingClient {
         });
         let request = OffsetFetchRequest::default().with_groups(wanted.collect());
         let response = self
-            .send_to_broker(broker, &request, FETCH_MANY_GROUPS)
+            .send_to_broker(broker, &request, FETCH_MANY_GROUPS_VERSION)
             .await?;
 
         let by_group: BTreeMap<&str, _> = response

@@ -22,7 +22,7 @@ use sdtd_driver::messaging::{ConsumerGroup, OffsetMetadata, PartitionOffsets};
 use sdtd_model::StopSignal;
 
 use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
-use super::group_admin::{CONSUMER, decode_assignment, decode_member_data};
+use super::group_admin::{CONSUMER_PROTOCOL, decode_assignment, decode_member_data};
 use crate::admin::{GroupOffsets, MemberIdentity, check_group_error};
 use crate::wire::{BrokerError, Result, to_str_bytes, topic_name};
 
@@ -149,7 +149,7 @@ impl GroupMembership {
             .with_member_id(self.identity.member_id.clone())
             .with_session_timeout_ms(SESSION_TIMEOUT_MS)
             .with_rebalance_timeout_ms(REBALANCE_TIMEOUT_MS.into())
-            .with_protocol_type(to_str_bytes(CONSUMER))
+            .with_protocol_type(to_str_bytes(CONSUMER_PROTOCOL))
             .with_protocols(vec![assignor]);
         let joined = rebalance_client
             .send_to_broker(coordinator, &request, JOIN_VERSION)

@@ -42,7 +42,7 @@ use crate::admin::{
     metadata_request,
 };
 use crate::driver::KafkaDriver;
-use crate::members::CLIENT;
+use crate::members::CLIENT_PORT_NAME;
 use crate::topics::list::build_topic_info;
 use client::{MessagingClient, retry_temporary_errors};
 use log_tail::LeaderLog;
@@ -53,7 +53,7 @@ const TOPIC_CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for a coordinator that is still loading groups after a failover.
 const COORDINATOR_LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 /// The bit of the operation READ, whose code is 3, among a topic's authorized operations.
-const MAY_READ: i32 = 1 << 3;
+const READ_OPERATION_BIT: i32 = 1 << 3;
 
 impl Messaging for KafkaDriver {
     fn list_brokers(&self, request: DriverRequest<'_>) -> Vec<BrokerAddress> {
@@ -79,7 +79,9 @@ impl Messaging for KafkaDriver {
 fn readable_topics_of_users(response: &MetadataResponse) -> BTreeSet<String> {
     let topics = response.topics.iter();
     topics
-        .filter(|topic| !topic.is_internal && topic.topic_authorized_operations & MAY_READ != 0)
+        .filter(|topic| {
+            !topic.is_internal && topic.topic_authorized_operations & READ_OPERATION_BIT != 0
+        })
         .filter_map(|topic| Some(topic.name.as_ref()?.to_string()))
         .collect()
 }
@@ -90,7 +92,7 @@ fn broker_address(instance: &InstanceView) -> Option<BrokerAddress> {
         id: instance.number?.try_into().ok()?,
         instance: instance.id.clone(),
         address: instance.address.clone(),
-        port: instance.port_for_probes(CLIENT)?,
+        port: instance.port_for_probes(CLIENT_PORT_NAME)?,
     })
 }
 

@@ -15,9 +15,9 @@ use super::requests::READ_UNCOMMITTED;
 use crate::wire::{Result, topic_name};
 
 /// The timestamp that asks for the offset after the newest message.
-const LATEST: i64 = -1;
+const LATEST_TIMESTAMP: i64 = -1;
 /// The timestamp that asks for the oldest offset.
-const EARLIEST: i64 = -2;
+const EARLIEST_TIMESTAMP: i64 = -2;
 /// The last version of `ListOffsets` without the additions for tiered storage.
 const LIST_OFFSETS_VERSION: i16 = 7;
 /// The largest count that is resolved by reading messages back from the end. Larger counts are
@@ -34,8 +34,16 @@ impl MessagingClient {
         position: LogPosition,
     ) -> Result<PartitionOffsets> {
         let mut offsets = match position {
-            LogPosition::Start => return self.list_offsets(broker, partitions, EARLIEST).await,
-            LogPosition::End => return self.list_offsets(broker, partitions, LATEST).await,
+            LogPosition::Start => {
+                return self
+                    .list_offsets(broker, partitions, EARLIEST_TIMESTAMP)
+                    .await;
+            }
+            LogPosition::End => {
+                return self
+                    .list_offsets(broker, partitions, LATEST_TIMESTAMP)
+                    .await;
+            }
             _ => PartitionOffsets::new(),
         };
 
@@ -85,8 +93,12 @@ impl MessagingClient {
         broker: i32,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, Range<i64>>> {
-        let starts = self.list_offsets(broker, partitions, EARLIEST).await?;
-        let ends = self.list_offsets(broker, partitions, LATEST).await?;
+        let starts = self
+            .list_offsets(broker, partitions, EARLIEST_TIMESTAMP)
+            .await?;
+        let ends = self
+            .list_offsets(broker, partitions, LATEST_TIMESTAMP)
+            .await?;
         let ranges = starts.into_iter().filter_map(|(partition, start)| {
             ends.get(&partition).map(|end| (partition, start..*end))
         });

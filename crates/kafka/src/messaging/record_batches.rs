@@ -100,13 +100,13 @@ pub(super) fn encode_batch(
 
 /// Estimates the bytes that a message takes in an uncompressed batch, erring on the high side.
 pub(super) fn estimate_encoded_size(message: &QueuedMessage) -> usize {
-    const OVERHEAD: usize = 32;
+    const OVERHEAD_BYTES: usize = 32;
     let content = &message.content;
     let headers = content
         .headers
         .iter()
-        .map(|(name, value)| OVERHEAD + name.len() + value.as_ref().map_or(0, Bytes::len));
-    OVERHEAD
+        .map(|(name, value)| OVERHEAD_BYTES + name.len() + value.as_ref().map_or(0, Bytes::len));
+    OVERHEAD_BYTES
         + content.key.as_ref().map_or(0, Bytes::len)
         + content.value_len()
         + headers.sum::<usize>()

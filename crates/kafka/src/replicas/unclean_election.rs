@@ -28,7 +28,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The replica ID that lets a follower serve a `ListOffsets` request (`DEBUGGING_CONSUMER_ID`).
 const DEBUGGING_CONSUMER_ID: i32 = -2;
 /// The timestamp that stands for the end offset.
-const LATEST: i64 = -1;
+const LATEST_TIMESTAMP: i64 = -1;
 
 #[async_trait]
 impl UncleanElections for KafkaDriver {
@@ -212,7 +212,7 @@ impl KafkaClient {
     pub async fn log_end_offset(&self, broker: i32, topic: &str, partition: i32) -> Result<i64> {
         let wanted = ListOffsetsPartition::default()
             .with_partition_index(partition)
-            .with_timestamp(LATEST);
+            .with_timestamp(LATEST_TIMESTAMP);
         let of = ListOffsetsTopic::default()
             .with_name(topic_name(topic))
             .with_partitions(vec![wanted]);

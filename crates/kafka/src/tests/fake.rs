@@ -18,7 +18,7 @@ pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A request that the fake broker has received.
 pub(super) struct ReceivedRequest {
-    /// Which port was dialled.
+    /// The port that the client dialled to send the request.
     pub(super) port: u16,
     pub(super) key: ApiKey,
     pub(super) version: i16,

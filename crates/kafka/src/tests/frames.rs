@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::fake::{Fake, ReceivedRequest, SHORT_TIMEOUT, framed, offers};
 use crate::wire::{BrokerError, KafkaRequest};
 
-const OFFERED: &[(ApiKey, i16)] = &[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)];
+const OFFERED_APIS: &[(ApiKey, i16)] = &[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)];
 
 fn metadata() -> MetadataResponse {
     let name = TopicName(StrBytes::from_static_str("velib-stations"));
@@ -23,7 +23,7 @@ fn metadata() -> MetadataResponse {
 /// Returns a fake broker that handles `ApiVersions` itself, and passes other requests to `respond`.
 fn broker(respond: impl Fn(&ReceivedRequest) -> Option<Vec<u8>> + Send + Sync + 'static) -> Fake {
     Fake::new(move |received| match received.key {
-        ApiKey::ApiVersions => Some(received.response(&offers(OFFERED))),
+        ApiKey::ApiVersions => Some(received.response(&offers(OFFERED_APIS))),
         _ => respond(received),
     })
 }
@@ -76,7 +76,7 @@ async fn version_cap_is_respected_and_may_leave_no_common_version() {
 async fn api_versions_falls_back_to_version_0() {
     let fake = Fake::new(|received| {
         Some(match (received.key, received.version) {
-            (ApiKey::ApiVersions, 0) => received.response(&offers(OFFERED)),
+            (ApiKey::ApiVersions, 0) => received.response(&offers(OFFERED_APIS)),
             (ApiKey::ApiVersions, _) => {
                 received.response_in_version(0, &ApiVersionsResponse::default().with_error_code(35))
             }
@@ -168,7 +168,7 @@ async fn offset_requests_use_no_version_that_names_topics_by_id() {
 async fn truncated_stream_times_out() {
     for cut in 0..40 {
         let fake = Fake::new(move |received| {
-            let whole = received.response(&offers(OFFERED));
+            let whole = received.response(&offers(OFFERED_APIS));
             // The pipe is closed after the bytes, since the next request never comes.
             Some(whole[..cut.min(whole.len() - 1)].to_vec())
         });
@@ -198,15 +198,15 @@ async fn time_until_timeout(known: &'static [(ApiKey, i16)], request: &impl Kafk
 
 #[tokio::test(start_paused = true)]
 async fn only_forwarded_requests_wait_until_a_kraft_broker_gives_up_on_its_controller() {
-    const KRAFT: &[(ApiKey, i16)] = &[
+    const KRAFT_APIS: &[(ApiKey, i16)] = &[
         (ApiKey::DescribeQuorum, 1),
         (ApiKey::Metadata, 9),
         (ApiKey::DeleteTopics, 5),
     ];
-    let zookeeper = &KRAFT[1..];
+    let zookeeper = &KRAFT_APIS[1..];
     let (forwarded, local) = (DeleteTopicsRequest::default(), MetadataRequest::default());
-    assert_eq!(time_until_timeout(KRAFT, &forwarded).await, 40);
-    assert_eq!(time_until_timeout(KRAFT, &local).await, 10);
+    assert_eq!(time_until_timeout(KRAFT_APIS, &forwarded).await, 40);
+    assert_eq!(time_until_timeout(KRAFT_APIS, &local).await, 10);
     assert_eq!(time_until_timeout(zookeeper, &forwarded).await, 10);
 }
 

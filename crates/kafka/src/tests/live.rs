@@ -24,7 +24,7 @@ use super::driver::{call, service, view};
 use super::fake::{Fake, ReceivedRequest, offers};
 use crate::driver::KafkaDriver;
 
-const IO: &str = "num.io.threads";
+const IO_THREADS: &str = "num.io.threads";
 
 /// A broker's thread count: the value in its file, its dynamic override, and every applied value.
 #[derive(Default)]
@@ -38,7 +38,7 @@ impl Broker {
     fn describe(&self) -> DescribeConfigsResponse {
         let synonym = |value: i64, source| {
             DescribeConfigsSynonym::default()
-                .with_name(StrBytes::from_static_str(IO))
+                .with_name(StrBytes::from_static_str(IO_THREADS))
                 .with_value(Some(StrBytes::from_string(value.to_string())))
                 .with_source(source)
         };
@@ -47,7 +47,7 @@ impl Broker {
             .into_iter()
             .chain([synonym(self.file, 4), synonym(8, 5)]);
         let entry = DescribeConfigsResourceResult::default()
-            .with_name(StrBytes::from_static_str(IO))
+            .with_name(StrBytes::from_static_str(IO_THREADS))
             .with_synonyms(all.collect());
         let result = DescribeConfigsResult::default()
             .with_resource_type(4)
@@ -102,13 +102,13 @@ fn dial(broker: &Arc<Mutex<Broker>>) -> Arc<dyn Dialer> {
 }
 
 fn live(before: &str, dynamic_config: &str) -> DynamicConfig {
-    let value = |text: &str| BTreeMap::from([(IO.to_owned(), text.to_owned())]);
+    let value = |text: &str| BTreeMap::from([(IO_THREADS.to_owned(), text.to_owned())]);
     DynamicConfig {
         member: "log.broker@pi1".parse().unwrap(),
-        keys: parse_dynamic_keys(IO).unwrap(),
+        keys: parse_dynamic_keys(IO_THREADS).unwrap(),
         wanted: value(dynamic_config),
         before: value(before),
-        set_by_inventory: BTreeSet::from([IO.to_owned()]),
+        set_by_inventory: BTreeSet::from([IO_THREADS.to_owned()]),
     }
 }
 

@@ -28,7 +28,7 @@ use crate::verify::exchange::{MessageExchange, OutgoingMessage};
 use crate::verify::message_probe::{LEFTOVER_AGE, old_probe_topics, run_message_probe};
 use crate::wire::{BrokerEndpoint, BrokerError};
 
-const NOW: u64 = 0x6b01_5000;
+const NOW_SECONDS: u64 = 0x6b01_5000;
 
 #[test]
 fn only_old_topics_with_exact_probe_names_are_deleted() {
@@ -53,7 +53,7 @@ fn only_old_topics_with_exact_probe_names_are_deleted() {
             let name = format!("{prefix}{digits}");
             let metadata = cluster(1, &[(&name, &[])]);
             assert_eq!(
-                old_probe_topics(&metadata, NOW, LEFTOVER_AGE) == [name.as_str()],
+                old_probe_topics(&metadata, NOW_SECONDS, LEFTOVER_AGE) == [name.as_str()],
                 expected && ours,
                 "{name}"
             );

@@ -12,7 +12,7 @@ use crate::health::partitions;
 use crate::verify::exchange::{MessageExchange, MixedExchange, OutgoingMessage, OwnExchange};
 use crate::verify::rdkafka_exchange::RdkafkaExchange;
 
-const LIMIT: Duration = Duration::from_secs(20);
+const ROUND_TRIP_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn simulated() -> (MockCluster<'static, DefaultProducerContext>, KafkaClient) {
     let cluster = MockCluster::new(3).unwrap();
@@ -31,7 +31,9 @@ async fn message_to_each(client: &KafkaClient, via: &dyn MessageExchange) {
             leader: p.leader.unwrap(),
             payload: format!("to {}", p.index).into_bytes(),
         };
-        via.write_and_read_back(&message, LIMIT).await.unwrap();
+        via.write_and_read_back(&message, ROUND_TRIP_TIMEOUT)
+            .await
+            .unwrap();
     }
 }
 

@@ -12,7 +12,7 @@ use crate::driver::KafkaDriver;
 
 /// Real records of three runs: a raised replication factor on three brokers, a cancellation, and a
 /// member that starts empty.
-const RECORDED: &str = include_str!("recorded-moves-0.1.0.jsonl");
+const RECORDED_MOVES: &str = include_str!("recorded-moves-0.1.0.jsonl");
 
 fn replicas(change: &ResourceChange) -> &ReplicaChange {
     match &change.change {
@@ -23,7 +23,7 @@ fn replicas(change: &ResourceChange) -> &ReplicaChange {
 
 #[test]
 fn all_changes_of_version_0_1_are_parsed() {
-    let lines = parse_move_records(RECORDED);
+    let lines = parse_move_records(RECORDED_MOVES);
     let counts = lines
         .iter()
         .map(|l| (l.changes.len(), l.refill.len(), l.reinitialized.len()));
@@ -55,7 +55,7 @@ fn all_changes_of_version_0_1_are_parsed() {
 
 #[test]
 fn old_records_round_trip_through_current_format() {
-    let lines = parse_move_records(RECORDED);
+    let lines = parse_move_records(RECORDED_MOVES);
     let moves = |line: &MoveRecordLine| {
         let moves = RoleMoves {
             changes: line.changes.clone(),
@@ -74,7 +74,7 @@ fn old_records_round_trip_through_current_format() {
 #[tokio::test(start_paused = true)]
 async fn old_moves_are_canceled_and_their_throttles_removed() {
     let bench = Bench::new();
-    let lines = parse_move_records(RECORDED);
+    let lines = parse_move_records(RECORDED_MOVES);
     bench.set(
         "topic velib",
         super::moves::LEADER_THROTTLED_REPLICAS,
@@ -90,7 +90,7 @@ async fn old_moves_are_canceled_and_their_throttles_removed() {
 
 #[test]
 fn an_unknown_change_does_not_hide_the_rest_of_its_line() {
-    let later = RECORDED.replace(r#"{"call-off":"#, r#"{"something-new":"#);
+    let later = RECORDED_MOVES.replace(r#"{"call-off":"#, r#"{"something-new":"#);
     let lines = parse_move_records(&later);
     assert_eq!((lines[2].changes.len(), lines[2].refill.len()), (0, 3));
     assert_eq!(lines[2].reinitialized.len(), 1);

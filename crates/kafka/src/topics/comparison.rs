@@ -20,16 +20,16 @@ pub enum TopicFinding {
     Change(TopicChange),
     /// A setting of the topic that the inventory does not name. It is kept.
     Leftover {
-        /// The topic.
+        /// The topic that has the leftover setting.
         topic: String,
-        /// The setting.
+        /// The key of the topic's setting that the inventory does not name.
         key: String,
         /// The setting's value.
         value: String,
     },
     /// The inventory wants fewer partitions, which Kafka does not support.
     Refused {
-        /// The topic.
+        /// The topic for which the inventory wants fewer partitions.
         topic: String,
         /// The current number of partitions.
         from: i32,

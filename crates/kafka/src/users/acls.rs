@@ -16,21 +16,21 @@ use crate::admin::KafkaClient;
 use crate::wire::{BrokerRefusal, Result, check_error_code, check_refusals, to_str_bytes};
 
 // The protocol's numbers of resource types, pattern types, operations and permission types.
-const ANY: i8 = 1;
-const TOPIC: i8 = 2;
-const GROUP: i8 = 3;
-const CLUSTER: i8 = 4;
-const TRANSACTIONAL_ID: i8 = 5;
-const LITERAL: i8 = 3;
-const PREFIXED: i8 = 4;
-const READ: i8 = 3;
-const WRITE: i8 = 4;
-const CREATE: i8 = 5;
-const DELETE: i8 = 6;
-const ALTER: i8 = 7;
-const DESCRIBE: i8 = 8;
-const DESCRIBE_CONFIGS: i8 = 10;
-const ALTER_CONFIGS: i8 = 11;
+const FILTER_ANY: i8 = 1;
+const RESOURCE_TOPIC: i8 = 2;
+const RESOURCE_GROUP: i8 = 3;
+const RESOURCE_CLUSTER: i8 = 4;
+const RESOURCE_TRANSACTIONAL_ID: i8 = 5;
+const PATTERN_LITERAL: i8 = 3;
+const PATTERN_PREFIXED: i8 = 4;
+const OP_READ: i8 = 3;
+const OP_WRITE: i8 = 4;
+const OP_CREATE: i8 = 5;
+const OP_DELETE: i8 = 6;
+const OP_ALTER: i8 = 7;
+const OP_DESCRIBE: i8 = 8;
+const OP_DESCRIBE_CONFIGS: i8 = 10;
+const OP_ALTER_CONFIGS: i8 = 11;
 const ALLOW: i8 = 3;
 
 /// The name of the only resource of the type `CLUSTER`.
@@ -39,15 +39,15 @@ const CLUSTER_NAME: &str = "kafka-cluster";
 /// What each operation allows, by its number in the protocol, in words that go before a resource.
 const OPERATIONS: [(i8, &str); 11] = [
     (2, "everything on"),
-    (READ, "reading"),
-    (WRITE, "writing"),
-    (CREATE, "creating"),
-    (DELETE, "deleting"),
-    (ALTER, "altering"),
-    (DESCRIBE, "describing"),
+    (OP_READ, "reading"),
+    (OP_WRITE, "writing"),
+    (OP_CREATE, "creating"),
+    (OP_DELETE, "deleting"),
+    (OP_ALTER, "altering"),
+    (OP_DESCRIBE, "describing"),
     (9, "acting as a broker of"),
-    (DESCRIBE_CONFIGS, "reading the settings of"),
-    (ALTER_CONFIGS, "changing the settings of"),
+    (OP_DESCRIBE_CONFIGS, "reading the settings of"),
+    (OP_ALTER_CONFIGS, "changing the settings of"),
     (12, "idempotent writes to"),
 ];
 
@@ -68,7 +68,7 @@ impl AclEntry {
             resource_type,
             operation,
             name: name.to_owned(),
-            pattern_type: LITERAL,
+            pattern_type: PATTERN_LITERAL,
             host: "*".to_owned(),
         }
     }
@@ -82,15 +82,15 @@ impl fmt::Display for AclEntry {
             .find(|(number, _)| *number == self.operation);
         let operation = known.map_or("an unknown operation on", |(_, words)| words);
         match (self.resource_type, self.operation) {
-            (CLUSTER, _) => return write!(f, "{operation} the cluster"),
-            (GROUP, READ) => write!(f, "group"),
-            (GROUP, _) => write!(f, "{operation} group"),
-            (TRANSACTIONAL_ID, WRITE) => write!(f, "transactions"),
-            (TRANSACTIONAL_ID, _) => write!(f, "{operation} transactions"),
+            (RESOURCE_CLUSTER, _) => return write!(f, "{operation} the cluster"),
+            (RESOURCE_GROUP, OP_READ) => write!(f, "group"),
+            (RESOURCE_GROUP, _) => write!(f, "{operation} group"),
+            (RESOURCE_TRANSACTIONAL_ID, OP_WRITE) => write!(f, "transactions"),
+            (RESOURCE_TRANSACTIONAL_ID, _) => write!(f, "{operation} transactions"),
             _ => write!(f, "{operation}"),
         }?;
 
-        let wildcard = if self.pattern_type == PREFIXED {
+        let wildcard = if self.pattern_type == PATTERN_PREFIXED {
             "*"
         } else {
             ""
@@ -114,24 +114,28 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
     let mut entries = BTreeSet::new();
     if *inspect {
         entries = monitor_entries(MonitorAccess::Metadata);
-        entries.insert(AclEntry::literal(CLUSTER, CLUSTER_NAME, DESCRIBE_CONFIGS));
+        entries.insert(AclEntry::literal(
+            RESOURCE_CLUSTER,
+            CLUSTER_NAME,
+            OP_DESCRIBE_CONFIGS,
+        ));
     }
 
     for (patterns, resource_type, operation) in [
-        (read, TOPIC, READ),
-        (write, TOPIC, WRITE),
-        (groups, GROUP, READ),
-        (transactions, TRANSACTIONAL_ID, WRITE),
-        (manage, TOPIC, CREATE),
+        (read, RESOURCE_TOPIC, OP_READ),
+        (write, RESOURCE_TOPIC, OP_WRITE),
+        (groups, RESOURCE_GROUP, OP_READ),
+        (transactions, RESOURCE_TRANSACTIONAL_ID, OP_WRITE),
+        (manage, RESOURCE_TOPIC, OP_CREATE),
         // `DELETE` also allows deleting old messages, and `ALTER` allows adding partitions.
-        (manage, TOPIC, DELETE),
-        (manage, TOPIC, ALTER),
-        (manage, TOPIC, ALTER_CONFIGS),
+        (manage, RESOURCE_TOPIC, OP_DELETE),
+        (manage, RESOURCE_TOPIC, OP_ALTER),
+        (manage, RESOURCE_TOPIC, OP_ALTER_CONFIGS),
     ] {
         for pattern in patterns {
             let (name, pattern_type) = match pattern.strip_suffix('*') {
-                None | Some("") => (pattern.clone(), LITERAL),
-                Some(prefix) => (prefix.to_owned(), PREFIXED),
+                None | Some("") => (pattern.clone(), PATTERN_LITERAL),
+                Some(prefix) => (prefix.to_owned(), PATTERN_PREFIXED),
             };
             entries.insert(AclEntry {
                 resource_type,
@@ -149,13 +153,13 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
 /// settings; with `Messages`, read all topics too.
 pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     let mut allowed = vec![
-        (CLUSTER, CLUSTER_NAME, DESCRIBE),
-        (TOPIC, "*", DESCRIBE),
-        (TOPIC, "*", DESCRIBE_CONFIGS),
-        (GROUP, "*", DESCRIBE),
+        (RESOURCE_CLUSTER, CLUSTER_NAME, OP_DESCRIBE),
+        (RESOURCE_TOPIC, "*", OP_DESCRIBE),
+        (RESOURCE_TOPIC, "*", OP_DESCRIBE_CONFIGS),
+        (RESOURCE_GROUP, "*", OP_DESCRIBE),
     ];
     if access == MonitorAccess::Messages {
-        allowed.push((TOPIC, "*", READ));
+        allowed.push((RESOURCE_TOPIC, "*", OP_READ));
     }
 
     let entries = allowed
@@ -169,12 +173,12 @@ pub(super) async fn fetch_entries(
     client: &KafkaClient,
 ) -> Result<BTreeMap<String, BTreeSet<AclEntry>>> {
     let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(ANY)
+        .with_resource_type_filter(FILTER_ANY)
         .with_resource_name_filter(None)
-        .with_pattern_type_filter(ANY)
+        .with_pattern_type_filter(FILTER_ANY)
         .with_principal_filter(None)
         .with_host_filter(None)
-        .with_operation(ANY)
+        .with_operation(FILTER_ANY)
         .with_permission_type(ALLOW);
     let response = client.send_to_any(&request).await?;
     check_error_code(

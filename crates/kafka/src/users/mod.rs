@@ -37,9 +37,9 @@ use crate::wire::{
 use scram::{ITERATIONS, LoginDialer, salt_password};
 
 /// The name of the brokers' port with SASL authentication.
-const SECURE: &str = "secure";
+const SECURE_PORT_NAME: &str = "secure";
 /// The protocol's number of SCRAM-SHA-512.
-const SHA_512: i8 = 2;
+const SCRAM_SHA_512: i8 = 2;
 
 #[async_trait]
 impl Users for KafkaDriver {
@@ -59,7 +59,7 @@ impl Users for KafkaDriver {
         if fetch_logins(&client).await?.contains(login) {
             let deletion = ScramCredentialDeletion::default()
                 .with_name(to_str_bytes(login))
-                .with_mechanism(SHA_512);
+                .with_mechanism(SCRAM_SHA_512);
             let request =
                 AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
             send_password_changes(&client, &request).await?;
@@ -91,7 +91,7 @@ impl Users for KafkaDriver {
             broker.port = request
                 .view
                 .find_instance(&broker.instance)
-                .and_then(|instance| instance.port_for_probes(SECURE))
+                .and_then(|instance| instance.port_for_probes(SECURE_PORT_NAME))
                 .unwrap_or_default();
         }
         Ok(self.create_client(Arc::new(dialer), &brokers))
@@ -101,7 +101,7 @@ impl Users for KafkaDriver {
         Some(format!(
             "{}:{}",
             instance.address,
-            instance.ports.get(SECURE)?
+            instance.ports.get(SECURE_PORT_NAME)?
         ))
     }
 
@@ -128,7 +128,7 @@ pub(super) async fn apply_login(
         let salted_password = salt_password(&dialer.password, &salt, ITERATIONS).to_vec();
         let upsertion = ScramCredentialUpsertion::default()
             .with_name(to_str_bytes(login.as_str()))
-            .with_mechanism(SHA_512)
+            .with_mechanism(SCRAM_SHA_512)
             .with_iterations(ITERATIONS.get().cast_signed())
             .with_salted_password(salted_password.into())
             .with_salt(salt.into());
@@ -250,7 +250,7 @@ fn login_dialer(request: DriverRequest<'_>, login: &LoginName) -> Result<LoginDi
 async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -> Result<bool> {
     let mut failures = Vec::new();
     for broker in brokers {
-        let port = broker.port_for_probes(SECURE).unwrap_or_default();
+        let port = broker.port_for_probes(SECURE_PORT_NAME).unwrap_or_default();
         match dialer.authenticate(&broker.address, port).await {
             Ok(_) => return Ok(true),
             Err(error)
@@ -277,7 +277,7 @@ async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
     let usable = response.results.iter().filter(|user| {
         user.credential_infos
             .iter()
-            .any(|info| info.mechanism == SHA_512)
+            .any(|info| info.mechanism == SCRAM_SHA_512)
     });
     Ok(usable.map(|user| user.user.to_string()).collect())
 }

@@ -16,7 +16,7 @@ use sdtd_model::id::LoginName;
 use crate::admin::DEFAULT_REQUEST_TIMEOUT;
 use crate::wire::{BrokerConnection, BrokerError, Result, check_error_code, to_str_bytes};
 
-/// The name of the mechanism.
+/// The name of the SASL mechanism.
 pub(super) const MECHANISM: &str = "SCRAM-SHA-512";
 /// The PBKDF2 iterations for new passwords: the minimum that brokers accept.
 pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).expect("it is not zero");

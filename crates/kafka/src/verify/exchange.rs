@@ -15,7 +15,7 @@ use crate::wire::{BrokerError, Result};
 /// A message to write to a partition, with the broker that leads the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutgoingMessage {
-    /// The topic.
+    /// The topic to write the message to.
     pub topic: String,
     /// The partition's index.
     pub partition: i32,

@@ -31,7 +31,7 @@ const MAX_FRAME_BYTES: usize = 32 << 20;
 const CLIENT_ID: &str = "sdtd";
 /// The version of the initial `ApiVersions` request. Brokers before Kafka 2.4 and mock brokers
 /// respond with `UNSUPPORTED_VERSION`.
-const API_VERSIONS: i16 = 3;
+const API_VERSIONS_REQUEST_VERSION: i16 = 3;
 /// The error code `UNSUPPORTED_VERSION`.
 const UNSUPPORTED_VERSION: i16 = 35;
 /// How long a KRaft broker waits for a controller before it looks for another one: the default of
@@ -92,7 +92,9 @@ impl BrokerConnection {
             broken: false,
         };
 
-        let mut response = this.request_versions(API_VERSIONS, limit).await?;
+        let mut response = this
+            .request_versions(API_VERSIONS_REQUEST_VERSION, limit)
+            .await?;
         if response.error_code == UNSUPPORTED_VERSION {
             response = this.request_versions(0, limit).await?;
         }

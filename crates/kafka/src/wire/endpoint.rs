@@ -6,9 +6,9 @@ use std::str::FromStr;
 /// The host and port at which a broker listens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BrokerEndpoint {
-    /// Host name or address.
+    /// The broker's host name or IP address.
     pub host: String,
-    /// Port.
+    /// The TCP port on which the broker listens.
     pub port: u16,
 }
 

@@ -20,7 +20,7 @@ pub enum BrokerError {
     Dial {
         /// The broker, as `host:port`.
         addr: String,
-        /// The cause of the failure.
+        /// The I/O error with which connecting to the broker failed.
         source: io::Error,
     },
     /// The connection broke during a request.
@@ -28,9 +28,9 @@ pub enum BrokerError {
     Io {
         /// The broker, as `host:port`.
         addr: String,
-        /// The request's name.
+        /// The name of the request's Kafka API.
         api: &'static str,
-        /// The cause of the failure.
+        /// The I/O error that broke the connection.
         source: io::Error,
     },
     /// The broker did not respond in time.
@@ -38,7 +38,7 @@ pub enum BrokerError {
     Timeout {
         /// The broker, as `host:port`.
         addr: String,
-        /// The request's name.
+        /// The name of the request's Kafka API.
         api: &'static str,
         /// How long the client waited.
         after: Duration,
@@ -48,7 +48,7 @@ pub enum BrokerError {
     Malformed {
         /// The broker, as `host:port`.
         addr: String,
-        /// The request's name.
+        /// The name of the request's Kafka API.
         api: &'static str,
         /// Why the response can't be decoded.
         detail: String,
@@ -58,9 +58,9 @@ pub enum BrokerError {
     Encode {
         /// The broker, as `host:port`.
         addr: String,
-        /// The request's name.
+        /// The name of the request's Kafka API.
         api: &'static str,
-        /// The version chosen.
+        /// The API version in which the request was to be encoded.
         version: i16,
         /// Why the request can't be encoded.
         detail: String,
@@ -70,7 +70,7 @@ pub enum BrokerError {
     Unsupported {
         /// The broker, as `host:port`.
         addr: String,
-        /// The request's name.
+        /// The name of the request's Kafka API.
         api: &'static str,
     },
     /// The broker refused the request or parts of it, all of which are listed.
@@ -114,7 +114,7 @@ pub enum BrokerError {
 }
 
 /// The error codes for a request that the login's permissions do not allow.
-const NOT_AUTHORIZED: &[ResponseError] = &[
+const AUTHORIZATION_ERRORS: &[ResponseError] = &[
     ResponseError::TopicAuthorizationFailed,
     ResponseError::GroupAuthorizationFailed,
     ResponseError::ClusterAuthorizationFailed,
@@ -133,7 +133,7 @@ impl BrokerError {
             Self::Malformed { .. } | Self::Encode { .. } | Self::Unsupported { .. } => {
                 ErrorCode::ServiceProtocolMismatch
             }
-            Self::Refused(_) if self.is_refused_only_with(NOT_AUTHORIZED) => {
+            Self::Refused(_) if self.is_refused_only_with(AUTHORIZATION_ERRORS) => {
                 ErrorCode::ClientRefused
             }
             Self::Refused(_) | Self::Unsafe(_) => ErrorCode::ServiceRefused,
@@ -178,7 +178,7 @@ impl BrokerError {
 pub struct BrokerRefusal {
     /// The resource that the error is about, such as a topic or a partition.
     pub what: String,
-    /// The protocol's error.
+    /// The Kafka error code that the broker returned.
     pub code: ResponseError,
     /// The broker's own message, if it sent one.
     pub message: Option<String>,

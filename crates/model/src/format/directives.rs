@@ -5,7 +5,7 @@
 
 use super::UnwritableValue;
 
-const FORMAT: &str = "a line of this file";
+const FORMAT_DESCRIPTION: &str = "a line of this file";
 const BLANKS: [char; 2] = [' ', '\t'];
 
 /// Formats a text as one argument: unchanged if it already parses as one argument, else quoted.
@@ -47,7 +47,7 @@ fn quote_argument(text: &str) -> String {
 
 fn reject_line_breaks(text: &str) -> Result<(), UnwritableValue> {
     match text.chars().find(|c| matches!(c, '\n' | '\r' | '\0')) {
-        Some(c) => Err(UnwritableValue::for_character(FORMAT, c)),
+        Some(c) => Err(UnwritableValue::for_character(FORMAT_DESCRIPTION, c)),
         None => Ok(()),
     }
 }

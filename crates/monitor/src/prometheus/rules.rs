@@ -8,7 +8,7 @@ use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LO
 
 /// The header of the rule file. It has an alert for a dashboard that is down, since all other
 /// alerts would then look resolved.
-const HEADER: &str = "groups:
+const RULE_FILE_HEADER: &str = "groups:
   - name: sdtd
     rules:
       - alert: DashboardDown
@@ -25,7 +25,7 @@ const HEADER: &str = "groups:
 /// `topic_service` adds the rules for its topics, and `delay_s` replaces the delays of all rules.
 #[must_use]
 pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) -> String {
-    let mut text = HEADER.to_owned();
+    let mut text = RULE_FILE_HEADER.to_owned();
     for kind in AlertKind::ALL {
         let definition = kind.definition();
         let delay_s = delay_s.unwrap_or(definition.delay_s);

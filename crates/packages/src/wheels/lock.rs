@@ -26,7 +26,7 @@ use crate::pip::run_pip;
 const WHEELS_FOLDER: &str = "wheels";
 
 /// Compiled packages that are common in tutorials, each with an alternative that has wheels.
-const SUBSTITUTES: [(&str, &str); 3] = [
+const SUBSTITUTE_PACKAGES: [(&str, &str); 3] = [
     ("psycopg2", "psycopg2-binary"),
     ("mysqlclient", "PyMySQL"),
     ("uwsgi", "gunicorn"),
@@ -48,7 +48,7 @@ pub struct LockedRequirements {
 pub struct RequirementFault {
     /// The requirement and what is wrong with it.
     pub cause: String,
-    /// What the user can do.
+    /// Advice on how to make the requirement installable.
     pub help: String,
 }
 
@@ -378,7 +378,9 @@ fn missing_wheel_fault(
         machines.into_iter().collect::<Vec<_>>().join(" or ")
     );
 
-    let substitute = SUBSTITUTES.iter().find(|(name, _)| *name == package.name);
+    let substitute = SUBSTITUTE_PACKAGES
+        .iter()
+        .find(|(name, _)| *name == package.name);
     let help = match substitute {
         Some((_, other)) => format!("write `{other}` instead"),
         None if lacking.len() < all.len() => {

@@ -20,7 +20,7 @@ const DISTRIBUTION_PATCHES: [&str; 5] = ["3.9.2", "3.10.12", "3.11.2", "3.12.3",
 /// The architecture and the version of Python of the hosts that a package is for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPlatform {
-    /// The architecture.
+    /// The CPU architecture for which wheels are selected.
     pub arch: CpuArchitecture,
     /// The version of Python, such as `3.11`.
     pub python_version: String,

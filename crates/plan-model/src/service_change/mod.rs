@@ -52,9 +52,9 @@ pub enum ServiceChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MonitorAccess {
-    /// Brokers, topics, groups and offsets.
+    /// The monitor may read metadata: brokers, topics, groups and offsets.
     Metadata,
-    /// The contents of messages too.
+    /// The monitor may read the contents of messages as well as metadata.
     Messages,
 }
 
@@ -67,7 +67,7 @@ pub enum LeaderElection {
     Preferred,
     /// Partitions without a leader continue with a replica that may lack messages.
     Unclean {
-        /// The partitions, by topic.
+        /// The indexes of the leaderless partitions, by topic.
         partitions: BTreeMap<String, Vec<i32>>,
     },
 }
@@ -85,7 +85,7 @@ pub enum VoterChange {
 /// The dynamic settings of an instance, in its new and in its present files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DynamicConfig {
-    /// The instance.
+    /// The instance that the dynamic settings belong to.
     pub member: InstanceId,
     /// The keys that the running instance accepts without a restart.
     pub keys: Vec<DynamicKey>,
@@ -102,7 +102,7 @@ pub struct DynamicConfig {
 /// A change of a setting that the cluster stores for all brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSettingChange {
-    /// The setting.
+    /// The key of the cluster-wide setting that changes.
     pub key: String,
     /// The setting's current value.
     pub from: String,

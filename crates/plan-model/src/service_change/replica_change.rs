@@ -19,7 +19,7 @@ pub enum ReplicaChange {
     Move(MoveBatch),
     /// Sets a topic's `min.insync.replicas` to what its number of replicas allows.
     MinInSyncReplicas {
-        /// The topic.
+        /// The topic whose `min.insync.replicas` is set.
         topic: String,
         /// How many replicas must have a message before it is acknowledged.
         to: u16,
@@ -27,7 +27,7 @@ pub enum ReplicaChange {
     /// Waits until all replicas of these partitions are in sync, then elects their preferred
     /// leaders.
     RestoreLeaders {
-        /// The partitions, by topic.
+        /// The indexes of the partitions whose preferred leaders are elected, by topic.
         partitions: BTreeMap<String, Vec<i32>>,
     },
     /// Throttles replication to a broker that starts empty, which would otherwise fetch all its
@@ -37,9 +37,9 @@ pub enum ReplicaChange {
     RemoveThrottle(ReplicationThrottle),
     /// Cancels unfinished moves: the partitions return to their earlier replicas.
     Cancel {
-        /// The partitions, by topic.
+        /// The indexes of the partitions whose moves are cancelled, by topic.
         partitions: BTreeMap<String, Vec<i32>>,
-        /// The throttles that were set for their moves.
+        /// The replication throttles that were set for the cancelled moves.
         throttle: ReplicationThrottle,
     },
     /// Unregisters a broker that has been stopped permanently.
@@ -52,7 +52,7 @@ pub enum ReplicaChange {
 /// Partitions whose replicas move at the same time, with their throttle.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveBatch {
-    /// The partitions.
+    /// The partitions that move in this batch.
     pub moves: Vec<MovedPartition>,
     /// The throttle during the moves. It is removed when they complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,7 +62,7 @@ pub struct MoveBatch {
 /// A partition whose replicas change, with the present and the wanted brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MovedPartition {
-    /// The topic.
+    /// The name of the moved partition's topic.
     pub topic: String,
     /// The partition's index.
     pub index: i32,

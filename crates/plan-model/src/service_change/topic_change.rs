@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct TopicSpec {
     /// The topic's name.
     pub name: String,
-    /// The number of partitions.
+    /// The number of partitions that the topic should have.
     pub partitions: i32,
     /// The number of replicas of each partition.
     pub replication: i16,
@@ -28,9 +28,9 @@ pub enum TopicChange {
     /// Compares the topic once the brokers respond, then creates or corrects it. Used when the
     /// brokers were unavailable at planning time.
     Ensure(TopicSpec),
-    /// Adds partitions.
+    /// Adds partitions to an existing topic.
     AddPartitions {
-        /// The topic.
+        /// The topic that gets more partitions.
         topic: String,
         /// The current number of partitions.
         from: i32,
@@ -39,7 +39,7 @@ pub enum TopicChange {
     },
     /// Changes the number of replicas of each partition (KIP-455).
     SetReplication {
-        /// The topic.
+        /// The topic whose replication factor changes.
         topic: String,
         /// The current replication factor.
         from: usize,
@@ -48,20 +48,20 @@ pub enum TopicChange {
     },
     /// Sets a setting of the topic.
     SetConfig {
-        /// The topic.
+        /// The topic whose setting is set.
         topic: String,
-        /// The setting.
+        /// The key of the topic setting to set.
         key: String,
         /// The current value for display, with its source unless it is set on the topic itself.
         from: Option<String>,
-        /// The desired value.
+        /// The desired value of the topic setting.
         to: String,
     },
     /// Removes a setting of the topic, so that the brokers' default applies again.
     RemoveConfig {
-        /// The topic.
+        /// The topic whose setting is removed.
         topic: String,
-        /// The setting.
+        /// The key of the topic setting to remove.
         key: String,
         /// The setting's current value.
         from: String,

@@ -35,11 +35,11 @@ const RANDOM_PORTS: &str = "random";
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Audience {
-    /// Everyone who reaches the host.
+    /// Every client that can reach the host can connect to the port.
     Network,
     /// The networks that the firewall allows.
     Clients(Vec<IpNet>),
-    /// Only the cluster's hosts.
+    /// Only the cluster's hosts can connect to the port.
     Hosts,
 }
 
@@ -50,7 +50,7 @@ pub struct Exposure {
     pub who: Audience,
     /// What the clients can do, such as `run programs`.
     pub can: String,
-    /// The service or app.
+    /// The service or app that allows the action without authentication.
     pub service: ServiceName,
     /// The exposed ports, including those on the load balancer; empty if the ports are random, or
     /// neither TCP nor UDP.

@@ -18,9 +18,9 @@ use crate::render::context::RenderContext;
 use super::HostCheck;
 
 /// The name of the ownership check. If it fails the plan is refused.
-pub const OWNERSHIP: &str = "ownership";
+pub const OWNERSHIP_CHECK: &str = "ownership";
 /// The maximum number of conflicts that are listed by name; the rest are only counted.
-const MAX_LISTED: usize = 4;
+const MAX_LISTED_CONFLICTS: usize = 4;
 
 /// Checks that a host belongs to no other cluster, and has no conflicting files, units or ports.
 pub(super) fn ownership_check(
@@ -31,7 +31,7 @@ pub(super) fn ownership_check(
 ) -> HostCheck {
     if let Some(other) = owning_cluster(context.cluster, facts) {
         let cause = format!("it belongs to cluster {other}");
-        return HostCheck::pass(OWNERSHIP, &host.name, cause)
+        return HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause)
             .fail(ErrorCode::HostTaken, help_for_taken_host(other));
     }
 
@@ -59,7 +59,7 @@ pub(super) fn ownership_check(
     things.sort();
     things.dedup();
     let Some(first) = things.first() else {
-        return HostCheck::pass(OWNERSHIP, &host.name, "nothing is in the way");
+        return HostCheck::pass(OWNERSHIP_CHECK, &host.name, "nothing is in the way");
     };
 
     let (verb, them) = match things.len() {
@@ -75,9 +75,9 @@ pub(super) fn ownership_check(
         "if nobody needs {them}, move {them} away{away}; to keep {them}, write `prefix: NAME` at the top of the inventory, and give its services their own `ports:`"
     );
     let names = things.iter().map(|thing| thing.text.clone());
-    let names = text_for_people::join_first(names, MAX_LISTED, ", ");
+    let names = text_for_people::join_first(names, MAX_LISTED_CONFLICTS, ", ");
     let cause = format!("{names} {verb} in the way, and this cluster did not create {them}");
-    HostCheck::pass(OWNERSHIP, &host.name, cause).fail(ErrorCode::ForeignThingFound, help)
+    HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause).fail(ErrorCode::ForeignThingFound, help)
 }
 
 /// Returns a failed check if another cluster claims one of these instances' units too.
@@ -94,7 +94,7 @@ fn doubly_owned_units_check<'a>(
         let cause = format!("{unit} belongs to this cluster and to cluster {other}");
         let help =
             "run `sdtd destroy` with the inventory of the cluster that you don't need: it keeps what both have";
-        Some(HostCheck::pass(OWNERSHIP, &host.name, cause).fail(ErrorCode::ForeignThingFound, help))
+        Some(HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause).fail(ErrorCode::ForeignThingFound, help))
     })
 }
 
@@ -119,8 +119,11 @@ fn claimed_ports_check<'a>(
         };
 
         let numbers: BTreeSet<u16> = taken.iter().map(|(_, _, port)| *port).collect();
-        let numbers =
-            text_for_people::join_first(numbers.iter().map(u16::to_string), MAX_LISTED, ", ");
+        let numbers = text_for_people::join_first(
+            numbers.iter().map(u16::to_string),
+            MAX_LISTED_CONFLICTS,
+            ", ",
+        );
         let cause = format!("cluster {cluster} uses its ports {numbers}");
 
         let free = if port < 50_000 {
@@ -131,7 +134,7 @@ fn claimed_ports_check<'a>(
         let help = format!(
             "give this cluster other ports, such as `services: {{ {service}: {{ ports: {{ {name}: {free} }} }} }}`"
         );
-        let check = HostCheck::pass(OWNERSHIP, &host.name, cause);
+        let check = HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause);
         return Some(check.fail(ErrorCode::ForeignThingFound, help));
     }
     None

@@ -21,7 +21,7 @@ use crate::render::context::{RenderContext, ServiceContext};
 
 use super::HostCheck;
 
-/// The name of this check.
+/// The name under which the job capacity check is reported.
 pub const JOBS_CHECK: &str = "jobs";
 
 /// Memory in MiB, cores, and slots.

@@ -38,7 +38,7 @@ pub use connections::{
     required_connections,
 };
 pub use distribution_packages::{apt_package_check, missing_apt_packages};
-pub use foreign_things::OWNERSHIP;
+pub use foreign_things::OWNERSHIP_CHECK;
 pub use job_capacity::JOBS_CHECK;
 pub(crate) use job_capacity::job_capacity_checks;
 pub use marked_blocks::damaged_block_checks;
@@ -62,11 +62,11 @@ use crate::render::context::RenderContext;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckVerdict {
-    /// There is no problem.
+    /// The check found no problem.
     Pass,
     /// The plan can run, but there may be problems later.
     Warn,
-    /// The plan can't run.
+    /// The check failed, so the plan can't run.
     Fail,
 }
 
@@ -75,9 +75,9 @@ pub enum CheckVerdict {
 pub struct HostCheck {
     /// The name of the check, such as `memory`.
     pub what: &'static str,
-    /// The host.
+    /// The host that was checked.
     pub host: HostName,
-    /// The result.
+    /// Whether the check passed, warned or failed.
     pub verdict: CheckVerdict,
     /// The kind of the problem, unless the check passed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,7 +210,7 @@ pub fn foreign_thing_problems(checks: &[HostCheck]) -> Vec<Problem> {
     let failed = checks
         .iter()
         .filter(|check| check.verdict == CheckVerdict::Fail);
-    to_problems(failed.filter(|check| check.what == OWNERSHIP))
+    to_problems(failed.filter(|check| check.what == OWNERSHIP_CHECK))
 }
 
 /// Returns the checks with this verdict as problems; hosts with the same result share one.

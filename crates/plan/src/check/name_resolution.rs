@@ -10,7 +10,7 @@ use crate::render::context::RenderContext;
 use super::HostCheck;
 
 /// What the user can do about a name that a host can't resolve.
-const HELP: &str = "add the name to your DNS or to /etc/hosts on this host, or write IP addresses in the inventory";
+const UNRESOLVED_NAME_HELP: &str = "add the name to your DNS or to /etc/hosts on this host, or write IP addresses in the inventory";
 
 /// Checks that a host resolves the DNS names of all hosts. It fails for a name that its services
 /// need, and warns of others.
@@ -33,9 +33,9 @@ pub(super) fn name_resolution_checks(
             let found = wrong_resolution(host, facts, other)?;
             let check = HostCheck::pass("names", &host.name, found);
             Some(if needs_name_of(context, host, other, desired) {
-                check.fail(ErrorCode::NameNotResolved, HELP)
+                check.fail(ErrorCode::NameNotResolved, UNRESOLVED_NAME_HELP)
             } else {
-                check.warn(ErrorCode::NameNotResolved, HELP)
+                check.warn(ErrorCode::NameNotResolved, UNRESOLVED_NAME_HELP)
             })
         })
         .collect();

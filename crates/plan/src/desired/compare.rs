@@ -9,7 +9,7 @@ use super::{DesiredFile, DesiredFolder};
 /// Collects the steps of a batch, and counts the resources that need no change.
 #[derive(Debug, Default)]
 pub struct StepCollector {
-    /// The steps in order.
+    /// The batch's steps collected so far, in execution order.
     pub steps: Vec<Step>,
     /// The number of resources that need no change.
     pub unchanged: usize,

@@ -3,7 +3,7 @@
 
 use sdtd_facts::{Facts, HostFacts, is_garbled};
 
-use crate::hosts::paths::RECORD;
+use crate::hosts::paths::RECORD_SUFFIX;
 
 use super::DesiredInstance;
 use super::config_fingerprint::keep_earlier_fingerprint;
@@ -12,7 +12,7 @@ use super::config_fingerprint::keep_earlier_fingerprint;
 #[must_use]
 pub fn has_damaged_record(facts: &HostFacts) -> bool {
     let mut damaged = facts.damaged_files.iter();
-    damaged.any(|path| path.ends_with(RECORD))
+    damaged.any(|path| path.ends_with(RECORD_SUFFIX))
 }
 
 /// Whether a record is damaged and no reachable host has an intact one.

@@ -5,7 +5,7 @@ use sdtd_model::id::InstanceId;
 /// A data folder with its marker, by which a unit recognizes that the data are lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EmptyDataGuard {
-    /// The folder.
+    /// The data directory that is checked for lost data.
     pub folder: String,
     /// A path inside it that exists as long as it holds data.
     pub marker: String,

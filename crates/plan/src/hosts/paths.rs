@@ -4,12 +4,12 @@ use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
 
 /// The path suffix of a host's record.
-pub(crate) const RECORD: &str = "/record.json";
+pub(crate) const RECORD_SUFFIX: &str = "/record.json";
 /// The path suffix of a host's secrets file.
-pub(crate) const SECRETS: &str = "/secrets.json";
+pub(crate) const SECRETS_SUFFIX: &str = "/secrets.json";
 
 /// The path suffix of a host's ledger.
-pub(crate) const LEDGER: &str = "/ledger";
+pub(crate) const LEDGER_SUFFIX: &str = "/ledger";
 
 /// Whether a path is the folder itself or lies in it.
 #[must_use]
@@ -68,19 +68,19 @@ impl HostPaths {
     /// Returns the path of the host's record.
     #[must_use]
     pub fn record_file(&self) -> String {
-        format!("{}{RECORD}", self.state_folder())
+        format!("{}{RECORD_SUFFIX}", self.state_folder())
     }
 
     /// Returns the path of the file in which the host keeps the values of secret settings.
     #[must_use]
     pub fn secrets_file(&self) -> String {
-        format!("{}{SECRETS}", self.state_folder())
+        format!("{}{SECRETS_SUFFIX}", self.state_folder())
     }
 
     /// Returns the path of the host's ledger, which lists everything that sdtd created there.
     #[must_use]
     pub fn ledger_file(&self) -> String {
-        format!("{}{LEDGER}", self.state_folder())
+        format!("{}{LEDGER_SUFFIX}", self.state_folder())
     }
 
     /// Returns the path of the list of all data folders in the cluster that hold data.

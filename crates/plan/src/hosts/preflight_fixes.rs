@@ -7,7 +7,7 @@ use sdtd_inventory::{Cluster, Host};
 use sdtd_plan_model::{FolderClaim, Step, read_marked_block};
 
 /// The kernel setting for swapping.
-const SWAPPINESS: &str = "vm.swappiness";
+const SWAPPINESS_KEY: &str = "vm.swappiness";
 const RECOMMENDED_SWAPPINESS: &str = "1";
 
 /// The folder of kernel settings for the next boot. A user's own /etc/sysctl.conf is read later,
@@ -21,7 +21,7 @@ const SWAPPINESS_BLOCK: &str = "swappiness";
 const OWN_NAME_BLOCK: &str = "own name";
 
 /// The file with host names that the system looks up first.
-const HOSTS: &str = "/etc/hosts";
+const HOSTS_FILE: &str = "/etc/hosts";
 
 /// A problem of a host that `sdtd check --apply` can fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -34,7 +34,7 @@ pub enum PreflightFix {
     },
     /// The host can't resolve its own name.
     OwnName {
-        /// The name.
+        /// The host's own name, which does not resolve.
         name: String,
     },
 }
@@ -61,7 +61,7 @@ impl PreflightFix {
     pub fn block_locations() -> [(String, &'static str); 2] {
         [
             (sysctl_file(), SWAPPINESS_BLOCK),
-            (HOSTS.to_owned(), OWN_NAME_BLOCK),
+            (HOSTS_FILE.to_owned(), OWN_NAME_BLOCK),
         ]
     }
 
@@ -82,12 +82,12 @@ impl PreflightFix {
     pub(crate) fn reason(&self) -> String {
         match self {
             Self::Swappiness { now } => {
-                let undo = format!("rm {}; sysctl -w {SWAPPINESS}={now}", sysctl_file());
-                format!("{SWAPPINESS} is {now} (to undo: `{undo}`)")
+                let undo = format!("rm {}; sysctl -w {SWAPPINESS_KEY}={now}", sysctl_file());
+                format!("{SWAPPINESS_KEY} is {now} (to undo: `{undo}`)")
             }
             Self::OwnName { name } => {
                 format!(
-                    "the host can't resolve its own name `{name}` (to undo: remove the block from {HOSTS})"
+                    "the host can't resolve its own name `{name}` (to undo: remove the block from {HOSTS_FILE})"
                 )
             }
         }
@@ -103,7 +103,7 @@ impl PreflightFix {
         };
         match self {
             Self::Swappiness { now } => {
-                let line = format!("{SWAPPINESS}={RECOMMENDED_SWAPPINESS}");
+                let line = format!("{SWAPPINESS_KEY}={RECOMMENDED_SWAPPINESS}");
                 vec![
                     Step::Dir {
                         path: SYSCTL_DIR.to_owned(),
@@ -113,7 +113,7 @@ impl PreflightFix {
                     },
                     new_block_step(sysctl_file(), SWAPPINESS_BLOCK, line),
                     Step::Sysctl {
-                        key: SWAPPINESS.to_owned(),
+                        key: SWAPPINESS_KEY.to_owned(),
                         before: now.to_string(),
                         after: RECOMMENDED_SWAPPINESS.to_owned(),
                     },
@@ -121,7 +121,7 @@ impl PreflightFix {
             }
             Self::OwnName { name } => {
                 vec![new_block_step(
-                    HOSTS.to_owned(),
+                    HOSTS_FILE.to_owned(),
                     OWN_NAME_BLOCK,
                     format!("127.0.1.1 {name}"),
                 )]

@@ -13,7 +13,7 @@ use super::paths::HostPaths;
 /// The data moves that an interrupted run had started for a role.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InterruptedMoves {
-    /// The moves in order.
+    /// The driver changes of the interrupted moves, in execution order.
     pub changes: Vec<ResourceChange>,
     /// The changes that restore the data of members that start empty.
     pub refill: Vec<ResourceChange>,

@@ -153,7 +153,7 @@ impl<'a> From<PlanInput<'a>> for HeapInput<'a> {
 /// The change of a migrated setting from one value to the next, with its gate and undo hook.
 #[derive(Debug, Clone)]
 pub struct SettingTransition {
-    /// The service.
+    /// The service whose setting is migrated.
     pub service: ServiceName,
     /// The setting's key in records: `<service>.<setting>`.
     pub key: String,

@@ -11,21 +11,21 @@ use crate::desired::init_marker_path;
 use crate::hosts::paths::HostPaths;
 
 /// The name of the step that drains an instance. Its marker stays until the instance is refilled.
-const DRAIN: &str = "drain";
+const DRAIN_STEP: &str = "drain";
 /// The name of the step that refills an instance.
-const FILL: &str = "fill";
+const FILL_STEP: &str = "fill";
 
 /// The name of the step that drains an instance before its removal. It differs from the name of a
 /// drain for a restart, which must not count as a hand-over.
-const HAND_OVER: &str = "hand-over";
+const HAND_OVER_STEP: &str = "hand-over";
 
 /// Returns the marker files which say that an instance was drained, or that this has begun. `state`
 /// is the folder of its unit's state.
 #[must_use]
 pub(crate) fn drain_markers(hooks: &DrainHooks, state: &str) -> Vec<String> {
-    let hand_over = hooks.before_removal.as_ref().map(|_| HAND_OVER);
+    let hand_over = hooks.before_removal.as_ref().map(|_| HAND_OVER_STEP);
     let mut markers = Vec::new();
-    for step in hand_over.into_iter().chain([DRAIN]) {
+    for step in hand_over.into_iter().chain([DRAIN_STEP]) {
         let marker = init_marker_path(state, step);
         markers.push(format!("{marker}.begun"));
         markers.push(marker);
@@ -72,7 +72,7 @@ impl<'a> InstanceDrain<'a> {
     /// Returns the step that drains the instance before a restart; `None` without such a hook.
     #[must_use]
     pub fn drain_for_restart(&self) -> Option<Step> {
-        Some(self.hook_step(DRAIN, self.hooks.before_stop.as_ref()?))
+        Some(self.hook_step(DRAIN_STEP, self.hooks.before_stop.as_ref()?))
     }
 
     /// Surrounds the step that restarts the instance with the drain before and the refill after.
@@ -88,7 +88,7 @@ impl<'a> InstanceDrain<'a> {
     #[must_use]
     pub fn drain_for_removal(&self) -> Option<Step> {
         let hook = self.hooks.before_removal.as_ref()?;
-        Some(self.hook_step(HAND_OVER, hook))
+        Some(self.hook_step(HAND_OVER_STEP, hook))
     }
 
     /// Returns the steps that move work back to the instance, and then remove its drain markers.
@@ -96,12 +96,12 @@ impl<'a> InstanceDrain<'a> {
     pub fn refill_steps(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         if let Some(hook) = &self.hooks.after_start {
-            steps.push(self.hook_step(FILL, hook));
+            steps.push(self.hook_step(FILL_STEP, hook));
         }
 
         // The fill marker is removed before the drain markers, so that the refill is repeated after
         // an interruption in between.
-        steps.push(Step::remove(init_marker_path(&self.state, FILL)));
+        steps.push(Step::remove(init_marker_path(&self.state, FILL_STEP)));
         steps.extend(
             drain_markers(self.hooks, &self.state)
                 .into_iter()

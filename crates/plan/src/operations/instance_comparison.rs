@@ -41,7 +41,7 @@ use super::stage_context::{RoleContext, StageContext};
 pub(super) struct InstanceComparison {
     /// What happens to the instance.
     pub(super) change: InstanceChange,
-    /// The steps.
+    /// The steps that bring the instance to its desired state.
     pub(super) steps: StepCollector,
     /// Human-readable reasons for the change.
     pub(super) because: Vec<String>,

@@ -21,7 +21,7 @@ use super::restart_gates::RestartGates;
 use super::schedule::append_waves;
 use super::{FoundOperations, OperationKind};
 
-const IN_MAINTENANCE: &str = "its host is in maintenance";
+const MAINTENANCE_REASON: &str = "its host is in maintenance";
 
 /// Plans to drain and stop all instances on a host.
 #[must_use]
@@ -112,7 +112,7 @@ fn members_on<'a>(
 /// instance.
 fn wave_without_steps(title: String, view: &ClusterView, role: &RoleView, host: &HostName) -> Wave {
     let batches = members_on(view, role, host)
-        .map(|member| instance_batch(member, IN_MAINTENANCE, Vec::new()))
+        .map(|member| instance_batch(member, MAINTENANCE_REASON, Vec::new()))
         .collect();
     role_wave(title, &role.role, batches)
 }
@@ -123,7 +123,7 @@ fn stop_batch(input: PlanInput<'_>, role: &RoleView, member: &InstanceView) -> B
         steps.extend(drain.drain_for_restart());
     }
     steps.push(unit_step(member, UnitChange::Stop, role.stop_within));
-    instance_batch(member, IN_MAINTENANCE, steps)
+    instance_batch(member, MAINTENANCE_REASON, steps)
 }
 
 fn start_batch(input: PlanInput<'_>, role: &RoleView, member: &InstanceView) -> Batch {

@@ -226,11 +226,11 @@ impl OperationKind {
 /// What an operation waits for. Only operations that are sorted before it count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Dependency {
-    /// Everything that prepares hosts.
+    /// Waits for all operations that prepare hosts.
     HostPreparation,
-    /// [`OperationKind::SwitchOffReplacedHosts`].
+    /// Waits for [`OperationKind::SwitchOffReplacedHosts`].
     ReplacedHostsOff,
-    /// [`OperationKind::ConfigureFirewall`].
+    /// Waits for [`OperationKind::ConfigureFirewall`].
     Firewall,
     /// The installation of a service's package.
     Package(ServiceName),
@@ -246,7 +246,7 @@ pub(crate) enum Dependency {
     AllDataRecords,
     /// The operation that is sorted directly before this one, whatever its kind.
     Previous,
-    /// All operations.
+    /// Waits for all operations that are sorted before this one.
     Everything,
 }
 

@@ -160,7 +160,7 @@ fn return_packages_to_root(
     service: &ServiceName,
 ) -> Option<Vec<Step>> {
     // Trees that are not world-readable hold the service's secret files, and are skipped.
-    const SCRIPT: &str = r#"#!/bin/sh
+    const CHOWN_SCRIPT: &str = r#"#!/bin/sh
 exec find "$STORE" -mindepth 1 -maxdepth 1 -type d -user "$OWNER" -perm -o=r \
   -exec chown -hR 0:0 {} + -exec chmod -R go-w,ug-s {} +
 "#;
@@ -194,7 +194,7 @@ exec find "$STORE" -mindepth 1 -maxdepth 1 -type d -user "$OWNER" -perm -o=r \
         &paths,
         &hook,
         &marker,
-        SCRIPT,
+        CHOWN_SCRIPT,
         vec![step],
     ))
 }

@@ -58,9 +58,9 @@ impl<'a> StageContext<'a> {
 /// The context for planning the operations of one role in a stage.
 #[derive(Clone, Copy)]
 pub struct RoleContext<'a> {
-    /// The stage.
+    /// The context of the stage in which the role's operations are planned.
     pub stage: &'a StageContext<'a>,
-    /// The role.
+    /// The role whose operations are planned.
     pub role: &'a RoleRef,
     /// The role's descriptor.
     pub spec: &'a RoleSpec,

@@ -109,7 +109,7 @@ pub type PackageOffers = BTreeMap<PackageKey, PackageOffer>;
 
 /// The placeholder for the hash of a package that was not downloaded. A plan that contains it can
 /// be shown, but not applied.
-pub const UNFETCHED: &str = "unfetched";
+pub const UNFETCHED_HASH: &str = "unfetched";
 
 /// Whether a package in a host's store is of this version, by its name
 /// `<service>-<version>-<hash>`. A number follows if it replaces a damaged one. `1.0-rc1` is not
@@ -132,11 +132,11 @@ pub struct HostPackage {
 /// How a host gets a package that it lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MissingPackage {
-    /// This file from the operator's machine.
+    /// The host gets an archive that is uploaded from the operator's machine.
     File(PackageFile),
-    /// These packages of the host's distribution.
+    /// The host installs the listed packages of its distribution.
     Distribution(Vec<String>),
-    /// A file that is not downloaded yet.
+    /// The package's archive is not downloaded yet.
     Unfetched,
 }
 
@@ -353,7 +353,7 @@ pub(crate) fn package_for_host(
     let hash = match (&wheels, file) {
         (Some(hash), _) => hash.as_str(),
         (None, Some(file)) => file.sha256.as_str(),
-        (None, None) => UNFETCHED,
+        (None, None) => UNFETCHED_HASH,
     };
     let name = format!(
         "{service}-{}-{}",

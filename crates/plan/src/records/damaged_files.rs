@@ -37,7 +37,7 @@ use super::footprints::FootprintSource;
 use super::previous_state::PreviousHostState;
 
 /// The maximum number of files that a message lists by name; the rest are only counted.
-const MAX_NAMED: usize = 4;
+const MAX_LISTED_FILES: usize = 4;
 
 /// The paths of damaged files, by host.
 pub type DamagedFiles = BTreeMap<HostName, BTreeSet<String>>;
@@ -197,7 +197,7 @@ pub(crate) fn lost_record_refusal(
     }
 
     (!differences.is_empty()).then(|| {
-        let records = join_first(records, MAX_NAMED, ", ");
+        let records = join_first(records, MAX_LISTED_FILES, ", ");
         let cause = format!(
             "{records} is damaged, no other host has a copy, and this inventory is not the one \
              that was deployed last"
@@ -309,7 +309,7 @@ pub(crate) fn describe_damaged_files(damaged: &DamagedFiles, facts: &Facts) -> V
     let mut notes = Vec::new();
     for (host, paths) in damaged {
         let verb = if paths.len() == 1 { "is" } else { "are" };
-        let names = join_first(paths.iter().cloned(), MAX_NAMED, ", ");
+        let names = join_first(paths.iter().cloned(), MAX_LISTED_FILES, ", ");
         let cause =
             format!("{host}: {names} {verb} damaged: empty, cut off, or full of zero bytes");
         let help = if are_all_records_damaged(facts) {

@@ -172,7 +172,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
 /// Whether the hosts' `record.json` is built for the start of a stage or for its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StageBoundary {
-    /// Before any instance changes.
+    /// The record is built for the start of the stage, before any instance changes.
     Start,
     /// After all changes of the stage.
     End,

@@ -13,7 +13,7 @@ use sdtd_model::id::HostName;
 use sdtd_plan_model::{Step, UnitChange, Wave, replace_marked_block};
 
 use crate::desired::DesiredInstance;
-use crate::hosts::paths::{LEDGER, RECORD};
+use crate::hosts::paths::{LEDGER_SUFFIX, RECORD_SUFFIX};
 use crate::packages::dpkg_marker_files;
 
 /// Predicts the facts of the hosts after these waves, assuming that all started instances are
@@ -78,12 +78,12 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             host.damaged_files.remove(path);
 
             // The facts also hold the record and the ledger in parsed form.
-            if path.ends_with(RECORD) {
+            if path.ends_with(RECORD_SUFFIX) {
                 host.record = parse_record(after)
                     .inspect_err(|_| debug!(%path, "a planned record can't be parsed again"))
                     .ok();
             }
-            if path.ends_with(LEDGER) {
+            if path.ends_with(LEDGER_SUFFIX) {
                 host.ledger = Some(Ledger::parse(after));
                 host.is_ledger_derived = false;
                 return;

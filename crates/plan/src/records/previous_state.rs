@@ -28,13 +28,13 @@ use crate::transitions::finalization::pinned_keys;
 use super::removed_services::is_deployed;
 
 /// The first line of the file with the previous state.
-const HEADER: &str =
+const HEADER_LINE: &str =
     "# What this host had before its last change; `sdtd rollback` brings it back.\n";
 
 /// The second and the last line of the file with the previous state. A file written by an earlier
 /// version has neither.
-const BEGIN: &str = "begin\n";
-const END: &str = "\nend\n";
+const BEGIN_LINE: &str = "begin\n";
+const END_LINE: &str = "\nend\n";
 
 /// The line after a file whose last line has no line break. Earlier versions of sdtd skip it.
 const NO_FINAL_NEWLINE: &str = "no-final-newline";
@@ -97,7 +97,7 @@ impl PreviousHostState {
     /// It has the files line by line, so that secrets can be masked by their keys.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let mut text = format!("{HEADER}{BEGIN}target {}\n", self.target);
+        let mut text = format!("{HEADER_LINE}{BEGIN_LINE}target {}\n", self.target);
         for (name, hash) in &self.added {
             text += &format!("added {name} {hash}\n");
         }
@@ -111,14 +111,14 @@ impl PreviousHostState {
                 text += &format!("{NO_FINAL_NEWLINE}\n");
             }
         }
-        text + END.trim_start()
+        text + END_LINE.trim_start()
     }
 
     /// Whether the text of the file is truncated or garbled. A rollback would spread that damage.
     #[must_use]
     pub fn is_damaged(text: &str) -> bool {
-        let is_complete = match text.strip_prefix(HEADER) {
-            Some(rest) if rest.starts_with(BEGIN) => rest.ends_with(END),
+        let is_complete = match text.strip_prefix(HEADER_LINE) {
+            Some(rest) if rest.starts_with(BEGIN_LINE) => rest.ends_with(END_LINE),
             Some(rest) => rest.ends_with('\n'),
             None => false,
         };

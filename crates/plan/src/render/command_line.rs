@@ -11,7 +11,7 @@ use super::context::{RenderContext, ServiceContext};
 /// The command and the environment variables with which an instance is started.
 pub(crate) struct CommandLine {
     pub(crate) command: Vec<String>,
-    /// Environment variables by name.
+    /// The environment variables with which the instance is started, by name.
     pub(crate) env: IndexMap<String, String>,
 }
 

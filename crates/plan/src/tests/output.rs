@@ -15,7 +15,7 @@ use crate::planner::assumed_facts;
 use crate::view::client_addresses::client_addresses;
 use crate::view::plan_text::{PlanDetail, changes_text};
 
-const DB: &str = "
+const DB_DESCRIPTOR: &str = "
 title: Db
 versions: { '1': {} }
 roles:
@@ -28,7 +28,7 @@ roles:
       ui: { port: http, balancer_port: 8100 }
     run: { command: [db] }
 ";
-const BALANCER: &str = "
+const BALANCER_DESCRIPTOR: &str = "
 title: Balancer
 versions: { '1': {} }
 settings: { address: { type: text, help: the floating address } }
@@ -39,7 +39,7 @@ roles:
 
 fn plan_first_deploy(services: &str) -> (Cluster, Catalog, Plan) {
     let root = tempfile::tempdir().unwrap();
-    let folders = [("db", DB), ("lb", BALANCER)].map(|(name, descriptor)| {
+    let folders = [("db", DB_DESCRIPTOR), ("lb", BALANCER_DESCRIPTOR)].map(|(name, descriptor)| {
         let folder = root.path().join(name);
         std::fs::create_dir(&folder).unwrap();
         std::fs::write(folder.join("service.yaml"), descriptor).unwrap();

@@ -18,7 +18,7 @@ use super::relocation::is_relocated;
 /// A member whose address changed, while other members still store the old one in their data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangedAddress {
-    /// The member.
+    /// The member whose address changed.
     pub member: InstanceId,
     /// The stored address, as `address:port`.
     pub old: String,

@@ -39,7 +39,7 @@ struct SettingInMigration<'a> {
     service: &'a Service,
     setting: &'a str,
     migration: &'a SettingMigration,
-    /// The recorded value.
+    /// The recorded value of the setting that is being migrated.
     at: String,
     /// The previous value, if some members may still have it.
     from: Option<String>,

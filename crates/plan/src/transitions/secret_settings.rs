@@ -46,7 +46,7 @@ type StoredSecrets = BTreeMap<String, Vec<String>>;
 
 /// A secret setting of a service, with the value that the cluster's settings have for it.
 pub struct SecretSetting<'a> {
-    /// The service.
+    /// The service that has the secret setting.
     pub service: &'a ServiceName,
     /// The setting's name.
     pub name: String,

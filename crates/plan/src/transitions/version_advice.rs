@@ -20,7 +20,7 @@ use super::versions::possible_upgrades;
 /// A version that is newer than the one that a service runs, with the commands to upgrade to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct NewerVersion {
-    /// The service.
+    /// The service for which a newer version exists.
     pub service: ServiceName,
     /// The newer version.
     pub version: String,

@@ -34,7 +34,7 @@ pub struct ClusterDescription {
     pub topics: Option<(ServiceName, DriverAction)>,
     /// The memory that is planned for the instances on the monitor's own host, in MiB.
     pub planned_memory_mb: u64,
-    /// The services, hosts and connections.
+    /// The diagram of the cluster's services, hosts and connections.
     pub diagram: Diagram,
     /// The actions that clients can perform without authentication.
     #[serde(default)]

@@ -13,7 +13,7 @@ use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView};
 
 /// The name of the box that stands for the users' programs.
-const CLIENTS: &str = "clients";
+const CLIENTS_BOX_NAME: &str = "clients";
 /// The maximum number of topics that a diagram lists by name.
 const MAX_TOPICS: usize = 8;
 
@@ -156,7 +156,7 @@ impl Diagram {
 
         if !talks_to.is_empty() {
             self.services.push(DiagramService {
-                name: CLIENTS.to_owned(),
+                name: CLIENTS_BOX_NAME.to_owned(),
                 version: String::new(),
                 talks_to,
                 topics: Vec::new(),

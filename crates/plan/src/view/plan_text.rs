@@ -365,7 +365,7 @@ pub fn mask_plan(plan: &Plan) -> Plan {
                 .chain(definition.config.values_mut())
                 .chain(definition.env.values_mut())
             {
-                sdtd_model::secret::DOTS.clone_into(value);
+                sdtd_model::secret::SECRET_MASK.clone_into(value);
             }
         }
     }

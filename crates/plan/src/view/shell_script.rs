@@ -21,7 +21,7 @@ use crate::render::context::RenderContext;
 
 use super::program_variables::job_variables;
 
-const FUNCTIONS: &str = include_str!("shell_script.sh");
+const SHELL_FUNCTIONS: &str = include_str!("shell_script.sh");
 
 /// The command that the user passed to `sdtd shell`.
 #[derive(Clone, Copy)]
@@ -35,15 +35,19 @@ pub struct ShellCommand<'a> {
 
 impl ShellCommand<'_> {
     fn script_head(self) -> String {
-        format!("{FUNCTIONS}export TERM={}\n", quote(self.terminal_type))
+        format!(
+            "{SHELL_FUNCTIONS}export TERM={}\n",
+            quote(self.terminal_type)
+        )
     }
 
     /// Returns the line that makes the command the script's arguments.
-    fn set_arguments(self, client: &str) -> String {
+    fn set_arguments(self, client: Option<&str>, shell: &str) -> String {
         let quoted: Vec<String> = self.words.iter().map(|word| quote(word)).collect();
         let program = match self.words {
-            [] => client,
-            [first, ..] if first.starts_with('-') => client,
+            [] => client.unwrap_or(shell),
+            // Without a client, `run_command` rejects the option.
+            [first, ..] if first.starts_with('-') => client.unwrap_or_default(),
             [_] => "sh -c",
             _ => "",
         };
@@ -74,7 +78,7 @@ pub fn host_shell_script(
     } else {
         "\"${SHELL:-sh}\" -l"
     };
-    Ok(script + &command.set_arguments(shell) + "run_command \"$@\"")
+    Ok(script + &command.set_arguments(None, shell) + "run_command \"$@\"")
 }
 
 /// Returns the script for the user of an instance, with the variables of `job` if one is given.
@@ -135,7 +139,7 @@ pub fn service_shell_script(
 
         let client = render(spec.command.as_deref().unwrap_or_default())?;
         let client = Some(client.trim()).filter(|client| !client.is_empty());
-        script += &command.set_arguments(client.unwrap_or("sdtd-shell"));
+        script += &command.set_arguments(client, "sdtd-shell");
         if let Some(setup) = &spec.setup {
             script += &service.folder.render_file(setup, &values)?;
         }

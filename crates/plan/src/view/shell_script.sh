@@ -38,6 +38,9 @@ exec$tool_command \"\$@\""
 }
 
 run_command() { # WORD…
+    case $1 in
+        -*) echo "sdtd shell: this shell has no client that takes \`$1\`; name the command before its options" >&2; exit 2 ;;
+    esac
     case $(command -v -- "$1") in
         */*) exec "$@" ;;
         '') echo "sdtd shell: there is no command \`$1\` on this host" >&2; exit 127 ;;

@@ -31,7 +31,7 @@ const NO_TUNNEL: &str = "\u{1}";
 /// A local port that leads to a port of a role's instances.
 #[derive(Debug, Clone)]
 pub struct Tunnel {
-    /// The role.
+    /// The role whose instances the tunnel leads to.
     pub role: RoleRef,
     /// The name of the role's port. If security has closed that port, this is the name of a
     /// replaced port.
@@ -216,7 +216,7 @@ fn balanced_tunnels<'a>(
 pub enum LocalProgram {
     /// An app, with the variables that sdtd gives every app, such as `PORT`.
     App(ServiceName, Variables),
-    /// A job.
+    /// A job of the inventory, run on the operator's machine.
     Job(JobName),
 }
 

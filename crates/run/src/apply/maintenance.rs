@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use sdtd_host::lock::ClusterLock;
-use sdtd_host::{HostError, RemoteHost, TIMED_OUT};
+use sdtd_host::{EXIT_TIMED_OUT, HostError, RemoteHost};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::format::shell::quote;
@@ -46,14 +46,14 @@ const BOOT_STATE_SCRIPT: &str = "echo \"@boot $(cat /proc/sys/kernel/random/boot
 /// How a maintenance has ended.
 #[derive(Debug)]
 pub enum MaintenanceOutcome {
-    /// The operator said no.
+    /// The operator declined the maintenance.
     Declined,
     /// Nothing was changed: the outage was refused, no operator could confirm, or the cluster is
     /// locked.
     NotBegun(RunError),
     /// The maintenance stopped at this failure, and the remaining hosts were not maintained.
     Incomplete {
-        /// Why it stopped.
+        /// The error that stopped the maintenance.
         error: RunError,
         /// Why the cluster lock was lost, unless `error` says so.
         lock_loss: Option<Problem>,
@@ -347,7 +347,7 @@ impl CommandRun {
     /// A timeout kills the script before it prints the boot state. If that was printed, the exit
     /// code is the command's own.
     fn has_timed_out(&self) -> bool {
-        self.is_shutting_down.is_none() && matches!(self.ended, Ok(Some(TIMED_OUT)))
+        self.is_shutting_down.is_none() && matches!(self.ended, Ok(Some(EXIT_TIMED_OUT)))
     }
 
     fn to_failure(&self, cause: String) -> RunError {

@@ -44,12 +44,12 @@ pub enum Confirmation {
     Destruction,
 }
 
-/// The operator's answer.
+/// The operator's answer to whether a plan should be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
     /// Apply the plan.
     Yes,
-    /// Change nothing.
+    /// Decline the plan and change nothing.
     No,
 }
 

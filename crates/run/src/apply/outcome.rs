@@ -18,7 +18,7 @@ pub enum RunOutcome {
     NoPlan(RunError),
     /// The plan would have caused an outage to which nobody has agreed.
     Refused(RunError),
-    /// The operator said no.
+    /// The operator declined the plan.
     Declined,
     /// No operator could confirm, the cluster is locked, the plan is stale, or the commit failed.
     NotBegun(RunError),
@@ -89,20 +89,20 @@ pub struct AutomaticRollback {
 /// How an automatic rollback has ended.
 #[derive(Debug)]
 pub enum RollbackResult {
-    /// This plan has restored the earlier version.
+    /// The rollback restored the earlier version, with the given plan.
     Done(Plan),
     /// Steps of this plan have failed too.
     Incomplete(Plan),
     /// No instance had been changed yet.
     NotNeeded,
-    /// No plan could be made.
+    /// No plan for the rollback could be made.
     NoPlan,
 }
 
 /// The hosts that a run left out because they are unreachable, each with its error.
 #[derive(Debug, Default)]
 pub struct SkippedHosts {
-    /// Hosts of the inventory.
+    /// The errors of the skipped hosts that the inventory lists.
     pub listed: Vec<Problem>,
     /// Hosts that the inventory no longer lists.
     pub lost: Vec<Problem>,

@@ -22,7 +22,7 @@ use crate::session::Session;
 const MAX_LISTED_CHANGES: usize = 3;
 
 pub(super) enum RecheckedPlan {
-    /// The same steps are still right. The facts may be newer.
+    /// The plan's steps are still valid after the recheck. The facts may be newer.
     Valid(PreparedPlan),
     /// The hosts need another plan.
     Replaced {

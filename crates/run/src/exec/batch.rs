@@ -5,7 +5,8 @@ use std::time::Instant;
 use tracing::debug;
 
 use sdtd_host::{
-    DISK_FULL, HostError, HostStatePaths, PackageUpload, RemoteHost, StepResult, remedy_for_message,
+    DISK_FULL_MESSAGE, HostError, HostStatePaths, PackageUpload, RemoteHost, StepResult,
+    remedy_for_message,
 };
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
@@ -292,7 +293,7 @@ fn outdated_plan_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Proble
 
 fn failed_step_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem {
     // Tools often print more after the message about a full disk.
-    let full = log.iter().find(|line| line.contains(DISK_FULL));
+    let full = log.iter().find(|line| line.contains(DISK_FULL_MESSAGE));
     let why = full.or(log.last()).map(|line| format!(": {line}"));
     let code = match full {
         Some(_) => ErrorCode::HostStorageFailed,

@@ -668,7 +668,7 @@ mod tests {
             ..Wave::default()
         });
         let plan = Arc::new(Plan {
-            format: sdtd_plan_model::FORMAT,
+            format: sdtd_plan_model::PLAN_FORMAT_VERSION,
             basis: String::new(),
             memory: Vec::new(),
             new_instances: std::collections::BTreeSet::new(),

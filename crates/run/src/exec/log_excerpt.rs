@@ -18,7 +18,7 @@ const MAX_EXCEPTION_LINES: usize = 2;
 const LEVEL_SEARCH_CHARS: usize = 120;
 
 /// The end of the first line of a traceback of Python.
-const TRACEBACK: &str = "Traceback (most recent call last):";
+const TRACEBACK_HEADER: &str = "Traceback (most recent call last):";
 /// How many of the last lines of such a traceback are shown.
 const MAX_TRACEBACK_LINES: usize = 8;
 
@@ -37,7 +37,7 @@ struct LogMessage<'a> {
 
 impl<'a> LogMessage<'a> {
     fn is_traceback(&self) -> bool {
-        self.lines[0].ends_with(TRACEBACK)
+        self.lines[0].ends_with(TRACEBACK_HEADER)
     }
 
     fn matches_any(&self, patterns: &[Regex]) -> bool {
@@ -113,7 +113,7 @@ fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
             continue;
         }
 
-        let level = if line.ends_with(TRACEBACK) {
+        let level = if line.ends_with(TRACEBACK_HEADER) {
             Some(LogSeverity::Error)
         } else {
             find_severity(line)

@@ -48,7 +48,7 @@ const STATE_ACTIVATING: &str = "activating";
 const LOG_LINES: usize = 15;
 /// How far before the start of a wait the log is read, since the service was started earlier.
 const LOG_LOOKBACK: Duration = Duration::from_secs(30);
-const REPAIR_FIRST: &str =
+const REPAIR_HELP: &str =
     "repair this first (`sdtd status` shows the cluster), then run the same command again";
 
 impl Executor {
@@ -89,7 +89,7 @@ impl Executor {
                 ProbeAnswer::Yes(_) => return Ok(()),
                 ProbeAnswer::Broken(why) => {
                     let cause = format!("{}: {why}", member.id);
-                    return Err(Problem::new(ErrorCode::GateClosed, cause).with_help(REPAIR_FIRST));
+                    return Err(Problem::new(ErrorCode::GateClosed, cause).with_help(REPAIR_HELP));
                 }
                 ProbeAnswer::NotYet(why) => why,
             };
@@ -132,7 +132,7 @@ impl Executor {
                 self.problem_with_log(dead, ErrorCode::GateClosed, cause, None)
                     .await
             }
-            None => Problem::new(ErrorCode::GateClosed, cause).with_help(REPAIR_FIRST),
+            None => Problem::new(ErrorCode::GateClosed, cause).with_help(REPAIR_HELP),
         }
     }
 

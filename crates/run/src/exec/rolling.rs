@@ -91,7 +91,7 @@ impl Executor {
         usize::from(!left.is_empty())
     }
 
-    /// Returns how many instances failed.
+    /// Changes the unhealthy instances of a rolling wave, and returns how many of them failed.
     async fn change_unhealthy_instances(
         &self,
         rolling: RollingWave<'_>,

@@ -23,7 +23,7 @@ use super::connect::ConnectResult;
 /// The variable with the password of all hosts. With `_PI1` at its end, it is for the host `pi1`.
 pub const PASSWORD_VARIABLE: &str = "SDTD_SUDO_PASSWORD";
 /// How many typed passwords a host may refuse, as with sudo itself.
-const MAX_TYPED: usize = 3;
+const MAX_PASSWORD_ATTEMPTS: usize = 3;
 
 /// Variables of the secrets or of the environment, by name.
 pub type Variables = BTreeMap<String, String>;
@@ -69,7 +69,7 @@ struct Login {
 }
 
 impl std::fmt::Debug for SudoKeyring {
-    /// Shows no password.
+    /// Formats the keyring without revealing any password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("SudoKeyring")
     }
@@ -185,7 +185,7 @@ impl SudoKeyring {
             };
             // The first host gets each password first. Refusals of the others don't count, since
             // their passwords may just differ.
-            if refusals.get(first) == Some(&MAX_TYPED) {
+            if refusals.get(first) == Some(&MAX_PASSWORD_ATTEMPTS) {
                 return Ok(());
             }
 

@@ -37,7 +37,7 @@ const ENGINE_TIMEOUT: Duration = Duration::from_secs(150);
 const STARTING_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a new version must keep running after its first checkpoint, which may precede its first
 /// record.
-const PROBATION: Duration = Duration::from_secs(10);
+const PROBATION_PERIOD: Duration = Duration::from_secs(10);
 /// How many lines of its log are shown for a run that has failed without an error.
 const LOG_LINES: usize = 12;
 /// How many bytes of a job's file are sent in one request.
@@ -72,7 +72,7 @@ impl StartFailure {
         })
     }
 
-    /// `consequence` says what runs now.
+    /// Converts the start failure into a problem; `consequence` says what runs now.
     fn into_problem(self, job: &JobName, consequence: &str) -> Problem {
         Problem::new(
             ErrorCode::JobDoesNotRun,
@@ -217,7 +217,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         fallback: Option<Box<JobRun>>,
         within: Duration,
     ) -> Result<String, Problem> {
-        let failure = match self.start_run(&run, within, PROBATION).await? {
+        let failure = match self.start_run(&run, within, PROBATION_PERIOD).await? {
             Ok(result) => {
                 self.write_record(&run, RolloutPhase::Accepted).await?;
                 self.ask_agent::<()>(AgentRequest::Prune { run: &run })

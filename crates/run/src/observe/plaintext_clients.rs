@@ -17,7 +17,7 @@ use crate::session::Session;
 
 /// Prints the established connections twice. A connection in both lists is long-lived, and so is
 /// not a load balancer's health check.
-const LIST_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2; grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6";
+const LIST_CONNECTIONS_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2; grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6";
 /// How long a host may take to list its connections.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -73,7 +73,7 @@ async fn plaintext_clients_of(
     let hosts = session.fleet.hosts();
     hosts
         .get(&member.id.host)?
-        .run_script(LIST_TWICE, LIST_TIMEOUT, &mut |line| {
+        .run_script(LIST_CONNECTIONS_TWICE, LIST_TIMEOUT, &mut |line| {
             let mut ends = line.split_whitespace().filter_map(parse_socket);
             if let (Some((address, port)), Some(client)) = (ends.next(), ends.next())
                 && ports.contains(&port)

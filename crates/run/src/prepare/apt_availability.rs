@@ -16,7 +16,7 @@ use crate::session::Session;
 /// The timeout of a host's check. A small board may have to download and read new package lists.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(300);
 /// The exit code of the host's check if nothing can be installed there, not even an uploaded file.
-const CANNOT_INSTALL: i32 = 2;
+const EXIT_CANNOT_INSTALL: i32 = 2;
 
 /// Returns a check for each host that lacks packages of its distribution: whether it can get them.
 pub async fn check_apt_packages(
@@ -55,7 +55,7 @@ async fn ask_for_packages(
     if code == Some(0) {
         return Ok(());
     }
-    if code == Some(CANNOT_INSTALL) {
+    if code == Some(EXIT_CANNOT_INSTALL) {
         return Err(apt_errors(&lines.join("\n")));
     }
 

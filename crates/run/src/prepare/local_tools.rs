@@ -16,8 +16,8 @@ use crate::session::Session;
 
 use super::package_search::{open_user_packages, request_for_key};
 
-/// The name of the check.
-const TOOLS: &str = "tools";
+/// The name under which the check of local tools is reported.
+const TOOLS_CHECK: &str = "tools";
 
 /// The packages that a missing tool concerns in the same way, and the hosts that wait for them.
 #[derive(Default)]
@@ -137,7 +137,7 @@ fn missing_tool_problem(
 
 fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostCheck {
     HostCheck {
-        what: TOOLS,
+        what: TOOLS_CHECK,
         host,
         verdict,
         code: problem.code,

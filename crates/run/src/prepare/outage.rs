@@ -24,7 +24,7 @@ const ACCEPT_OPTION: &str = "--accept-unavailable";
 /// What happens to a plan whose restarts would make data unavailable for a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutagePolicy {
-    /// The plan is refused.
+    /// A plan whose restarts would cause an outage is refused.
     Refuse,
     /// The user is warned: they agreed before, or are asked afterwards.
     Warn,

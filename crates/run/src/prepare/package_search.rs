@@ -24,7 +24,7 @@ use crate::session::Session;
 pub enum PackagePolicy {
     /// They are downloaded or built, unless this machine has them.
     Fetch,
-    /// The plan only names them.
+    /// Missing packages are only named in the plan, not fetched.
     OnlyName,
 }
 

@@ -26,7 +26,7 @@ const VERIFY_TIMEOUT: Duration = Duration::from_secs(300);
 const COMMAND_NOT_FOUND: i32 = 127;
 /// Marks a file in `bin` that has no shebang. The launcher scripts that sdtd adds there are not in
 /// the archive and so have no checksum; a missing shebang shows that one is damaged.
-const NO_SCRIPT: &str = "@no-script ";
+const NO_SHEBANG_MARK: &str = "@no-script ";
 
 /// Has the hosts compare their packages with the archives, and adds the damaged files to their
 /// facts. Warns of packages that can't be compared.
@@ -122,7 +122,7 @@ async fn find_damaged_files(
 ) -> Result<BTreeSet<String>, String> {
     let script = verify_script(home, checksums);
     let mut damaged = BTreeSet::new();
-    let mut add_path = |line: &str| match line.strip_prefix(NO_SCRIPT) {
+    let mut add_path = |line: &str| match line.strip_prefix(NO_SHEBANG_MARK) {
         // The archive's own programs have checksums.
         Some(path) if checksums.contains(&format!("  {path}\n")) => {}
         path => _ = damaged.insert(path.unwrap_or(line).to_owned()),
@@ -179,7 +179,7 @@ fn verify_script(home: &str, checksums: &str) -> String {
          cd {} && sha256sum -c 2>/dev/null <<'SUMS' | sed '/: OK$/d; s/: FAILED.*$//'\n{checksums}SUMS\n\
          code=$?\n\
          for tool in bin/*; do\n\
-           if [ -f \"$tool\" ] && [ ! -L \"$tool\" ] && ! head -c 2 \"$tool\" | grep -q '#!'; then echo \"{NO_SCRIPT}$tool\"; fi\n\
+           if [ -f \"$tool\" ] && [ ! -L \"$tool\" ] && ! head -c 2 \"$tool\" | grep -q '#!'; then echo \"{NO_SHEBANG_MARK}$tool\"; fi\n\
          done\n\
          (exit $code)\n\
          else (exit {COMMAND_NOT_FOUND}); fi\n",

@@ -15,9 +15,9 @@ use super::request::Request;
 /// What happens to a plan if its hosts have changed since it was made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DriftPolicy {
-    /// A new plan is made.
+    /// If the hosts have changed, a new plan is made.
     PlanAgain,
-    /// The plan is refused.
+    /// If the hosts have changed, the plan is refused.
     Refuse,
 }
 
@@ -25,7 +25,7 @@ pub enum DriftPolicy {
 pub struct PreparedPlan {
     /// The request that the plan was made for.
     pub request: Request,
-    /// The plan.
+    /// The plan that was made for the request.
     pub plan: Plan,
     /// The packages that the plan uploads, by SHA-256.
     pub files: BTreeMap<String, PathBuf>,

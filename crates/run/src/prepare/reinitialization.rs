@@ -27,7 +27,7 @@ use super::request::RequestedAction;
 type PartitionsByTopic = BTreeMap<String, Vec<i32>>;
 
 /// How many of the lost tables or files a message names.
-const MAX_NAMED: usize = 20;
+const MAX_LISTED_NAMES: usize = 20;
 
 /// Adds the instances that must start empty to the planner's options: those that an interrupted run
 /// had begun, those that take over from a dead host, and those that lost their data on the restored
@@ -258,7 +258,7 @@ async fn check_sole_copies(
     let cause = format!("{hosts} had the only copy of a part of these data of {service}");
     let problem = Problem::new(ErrorCode::DataNotRecoverable, cause).with_log(vec![join_first(
         names.clone(),
-        MAX_NAMED,
+        MAX_LISTED_NAMES,
         ", ",
     )]);
     let restore = format!("`sdtd restore --only {service} --replace` loads a backup");
@@ -269,7 +269,7 @@ async fn check_sole_copies(
     // Suggest the service's name, which accepts every loss, if the list of names could not be typed
     // as it is shown.
     let is_word = |name: &String| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    let can_list = names.len() <= MAX_NAMED && names.iter().all(is_word);
+    let can_list = names.len() <= MAX_LISTED_NAMES && names.iter().all(is_word);
     Err(problem.with_help(format!(
         "if the disk can be saved, bring it back. Otherwise run the same command with {}: that \
          part is lost, and all other data stay. Afterwards, {restore}",

@@ -10,7 +10,7 @@ const MAX_PORT_ATTEMPTS: u16 = 20;
 /// Only root may listen below this port.
 const MIN_UNPRIVILEGED_PORT: u16 = 1024;
 /// The state of a listening socket in /proc/net/tcp.
-const LISTENING: &str = "0A";
+const TCP_LISTEN_STATE: &str = "0A";
 
 /// A port of `localhost`, which clients resolve to 127.0.0.1 or to ::1.
 pub(super) struct LoopbackListener {
@@ -88,7 +88,7 @@ fn has_same_owner(tables: &str, listener_port: u16, client_port: u16) -> bool {
         let [_, local, remote, state, _, _, _, uid, _, inode, ..] = fields[..] else {
             continue;
         };
-        if state == LISTENING && local == format!("0100007F{listener}") {
+        if state == TCP_LISTEN_STATE && local == format!("0100007F{listener}") {
             allowed.push(uid);
         // A socket that its process has closed has no inode, and is shown as root's.
         } else if local.ends_with(&client) && remote.ends_with(&listener) && inode != "0" {

@@ -18,14 +18,14 @@ use tracing::debug;
 use sdtd_catalog::descriptor::HttpMethod;
 use sdtd_model::dialer::BoxedStream;
 
-/// A request without a body.
+/// An HTTP request without a body.
 #[derive(Clone, Copy)]
 pub struct HttpRequest<'a> {
     /// The HTTP method.
     pub method: HttpMethod,
     /// The value of the `Host` header.
     pub host: &'a str,
-    /// The path, with its query if it has one.
+    /// The URL's path, with its query string if it has one.
     pub path: &'a str,
     /// The secret for an `Authorization: Bearer` header.
     pub bearer_token: Option<&'a str>,

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use sdtd_facts::{
     DirFact, FactsRequest, FileFact, HostFacts, UnitFact, is_garbled, read_state_files,
 };
-use sdtd_host::lock::{LEASE, LockOwner, LockRequest, LockResponse};
+use sdtd_host::lock::{LEASE_SECONDS, LockOwner, LockRequest, LockResponse};
 use sdtd_host::{
     HookResult, HostError, HostStatePaths, InMemoryHost, PackageUpload, RemoteHost, StepResult,
     sync_groups,
@@ -63,7 +63,7 @@ pub enum StepFaultKind {
 /// and faults.
 #[derive(Default)]
 pub struct FakeCluster {
-    /// The hosts.
+    /// The state of each fake host, by name.
     pub hosts: BTreeMap<HostName, FakeHostState>,
     /// The hosts by address; any other address belongs to the host that dials it.
     pub addresses: BTreeMap<String, HostName>,
@@ -496,7 +496,7 @@ impl InMemoryHost for FakeHost {
             }
         };
         match &state.lock {
-            Some((held, age)) if held != owner && Some(held) != gone && *age <= LEASE => {
+            Some((held, age)) if held != owner && Some(held) != gone && *age <= LEASE_SECONDS => {
                 Ok(LockResponse::Held(Some(held.clone()), *age))
             }
             _ => {

@@ -17,7 +17,7 @@ pub struct BenchResult {
     pub time_ms: i64,
     /// The load that was asked for.
     pub workload: Workload,
-    /// The number of brokers.
+    /// The number of brokers in the benchmarked cluster.
     pub brokers: usize,
     /// Where the load was generated: host names, or `this machine`.
     pub load_on: Vec<String>,

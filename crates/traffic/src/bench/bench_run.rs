@@ -61,13 +61,13 @@ pub struct BenchRun<'a> {
     pub driver: &'a str,
     /// The client that creates and deletes the topic.
     pub client: &'a dyn MessageClient,
-    /// All brokers.
+    /// All brokers of the benchmarked cluster.
     pub brokers: &'a [BrokerAddress],
     /// The certificate for brokers with TLS.
     pub identity: Option<&'a ClientIdentity>,
     /// A collector that watches the hosts and brokers.
     pub collector: &'a Collector,
-    /// The load.
+    /// The workload that the benchmark generates.
     pub workload: Workload,
     /// How long each measured step lasts.
     pub duration: Duration,

@@ -42,7 +42,7 @@ pub struct HostForecast {
 /// The load of a benchmark on each host with a broker, and the most that it may write.
 #[derive(Debug, Clone, Serialize)]
 pub struct LoadForecast {
-    /// The hosts with brokers.
+    /// The forecast load of each host that has a broker.
     pub hosts: BTreeMap<HostName, HostForecast>,
     /// Whether brokers run on local hosts, which share this machine.
     pub has_local_hosts: bool,

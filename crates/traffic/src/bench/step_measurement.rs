@@ -22,22 +22,22 @@ pub(super) fn new_latency_histogram() -> Histogram<u64> {
 /// Percentiles and the maximum of a latency, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct LatencyPercentiles {
-    /// The median.
+    /// The median latency in milliseconds.
     pub p50: f64,
-    /// The 95th percentile.
+    /// The 95th percentile of the latency in milliseconds.
     pub p95: f64,
-    /// The 99th percentile.
+    /// The 99th percentile of the latency in milliseconds.
     pub p99: f64,
-    /// The 99.9th percentile.
+    /// The 99.9th percentile of the latency in milliseconds.
     pub p999: f64,
-    /// The maximum.
+    /// The maximum latency in milliseconds.
     pub max: f64,
 }
 
 /// The throughput and latency of the messages that were acknowledged, or read back, in a step.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct TrafficMeasurement {
-    /// The number of messages.
+    /// The number of messages that were acknowledged, or read back, in the step.
     pub messages: u64,
     /// The seconds from the start of the step to the last message.
     pub seconds: f64,

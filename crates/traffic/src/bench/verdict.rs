@@ -13,9 +13,9 @@ use crate::quantities::{format_percent, format_throughput};
 
 /// The mean utilization from which a resource counts as saturated. Replication works in rounds,
 /// with short pauses.
-const SATURATED: f64 = 0.8;
+const SATURATED_UTILIZATION: f64 = 0.8;
 /// The cores from which a worker counts as saturated, since one thread does most of its work.
-const SATURATED_WORKER: f64 = 0.9;
+const SATURATED_WORKER_CORES: f64 = 0.9;
 /// The temperature from which a Raspberry Pi lowers its clock.
 const THROTTLING_CELSIUS: f64 = 80.0;
 
@@ -23,13 +23,13 @@ const THROTTLING_CELSIUS: f64 = 80.0;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Bottleneck {
-    /// The load generator itself.
+    /// The load generator itself limits the benchmark.
     Generator,
-    /// A disk with data.
+    /// A data disk limits the benchmark.
     Disk,
-    /// A network link.
+    /// A network link limits the benchmark.
     Network,
-    /// The processors of a host.
+    /// A host's CPUs limit the benchmark.
     Cpu,
 }
 
@@ -117,12 +117,12 @@ impl BenchVerdict {
             verdict
                 .advice
                 .push("Run it without `--rate` to find the limit.".to_owned());
-        } else if busiest.utilization < SATURATED {
+        } else if busiest.utilization < SATURATED_UTILIZATION {
             verdict.summary = format!("nothing that sdtd measures was saturated. {closest}");
             verdict.advice.push("Suspect what it can't see: Wi-Fi, a slow switch, the link of this machine, or pauses of a broker with too little heap.".to_owned());
         } else {
             let saturated = uses.iter().filter(|other| {
-                other.resource == busiest.resource && other.utilization >= SATURATED
+                other.resource == busiest.resource && other.utilization >= SATURATED_UTILIZATION
             });
             verdict.hosts = saturated.map(|other| other.place.to_owned()).collect();
             verdict.bottleneck = Some(busiest.resource);
@@ -161,7 +161,7 @@ fn list_resource_uses<'a>(
         } else if step
             .worker_cores
             .get(place)
-            .is_some_and(|cores| *cores < SATURATED_WORKER)
+            .is_some_and(|cores| *cores < SATURATED_WORKER_CORES)
         {
             uses.push(ResourceUse {
                 resource: Bottleneck::Generator,
@@ -171,13 +171,16 @@ fn list_resource_uses<'a>(
         }
     }
 
-    if uses.iter().any(|other| other.utilization >= SATURATED) {
+    if uses
+        .iter()
+        .any(|other| other.utilization >= SATURATED_UTILIZATION)
+    {
         return uses;
     }
     let saturated = step
         .worker_cores
         .iter()
-        .filter(|(_, cores)| **cores >= SATURATED_WORKER);
+        .filter(|(_, cores)| **cores >= SATURATED_WORKER_CORES);
     uses.extend(saturated.map(|(place, _)| ResourceUse {
         resource: Bottleneck::Generator,
         place,

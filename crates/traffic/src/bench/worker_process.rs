@@ -33,9 +33,9 @@ pub enum LoadPlacement {
     /// On up to three hosts that can run this program, preferably without a broker; else on this
     /// machine.
     Automatic,
-    /// On this machine.
+    /// The load is generated on the operator's machine.
     ThisMachine,
-    /// On all of these hosts.
+    /// The load is generated on each of the listed hosts.
     Hosts(Vec<HostName>),
 }
 

@@ -15,7 +15,7 @@ const POOL_BYTES: usize = 1 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PayloadKind {
-    /// This many random bytes.
+    /// Each message consists of this many random bytes.
     RandomBytes(u64),
     /// Synthetic JSON documents.
     Sample(SampleKind),
@@ -63,7 +63,7 @@ pub struct Workload {
     pub bytes_per_s: Option<u64>,
     /// The content of the messages.
     pub payload: PayloadKind,
-    /// The replicas of each partition.
+    /// The replication factor of the benchmark's topic.
     pub replicas: usize,
     /// How batches are compressed.
     pub compression: BatchCompression,

@@ -15,7 +15,7 @@ use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryOption;
 use crate::cli::args::roll::AcceptOutageArg;
 use crate::cli::args::timings::TimingsArg;
-use crate::cli::context::change::UNCHANGED;
+use crate::cli::context::change::UNCHANGED_HEADLINE;
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::context::operator::CommandOperator;
 use crate::cli::context::run::{CommandRun, begin_run};
@@ -110,8 +110,10 @@ async fn report_maintenance(
     outcome: MaintenanceOutcome,
 ) -> CommandResult {
     match outcome {
-        MaintenanceOutcome::Declined => Err(run.fail(CommandError::Declined, UNCHANGED).await),
-        MaintenanceOutcome::NotBegun(failure) => Err(run.fail(failure, UNCHANGED).await),
+        MaintenanceOutcome::Declined => {
+            Err(run.fail(CommandError::Declined, UNCHANGED_HEADLINE).await)
+        }
+        MaintenanceOutcome::NotBegun(failure) => Err(run.fail(failure, UNCHANGED_HEADLINE).await),
         MaintenanceOutcome::Incomplete { error, lock_loss } => {
             let mut failure = CommandFailure::from(error);
             failure.problems.extend(lock_loss);

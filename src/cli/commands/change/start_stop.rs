@@ -18,7 +18,9 @@ use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::args::roll::RollArgs;
 use crate::cli::args::timings::TimingsArg;
-use crate::cli::context::change::{UNCHANGED, apply_request, create_operator, report_outcome};
+use crate::cli::context::change::{
+    UNCHANGED_HEADLINE, apply_request, create_operator, report_outcome,
+};
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::context::operator::ask_to_continue;
 use crate::cli::context::run::{CommandRun, begin_run};
@@ -103,7 +105,7 @@ async fn stop_and_power_off(global: &GlobalArgs, args: &StartStopArgs) -> Comman
     if complete.report.is_none()
         && let Err(error) = ask_to_continue(global, &run).await
     {
-        return Err(run.fail(error, UNCHANGED).await);
+        return Err(run.fail(error, UNCHANGED_HEADLINE).await);
     }
 
     // Power off only after the lock is released, or it would still be on disk at the next boot.
@@ -133,7 +135,7 @@ async fn stop_and_power_off(global: &GlobalArgs, args: &StartStopArgs) -> Comman
 /// Schedules a poweroff on the named hosts. Returns a problem for each host where that fails.
 async fn power_off(run: &CommandRun, names: &[HostName]) -> Vec<Problem> {
     // The delay lets every host respond first, including those behind a jump host.
-    const SCRIPT: &str = "systemd-run --quiet --on-active=5 --timer-property=AccuracySec=1s \
+    const POWER_OFF_SCRIPT: &str = "systemd-run --quiet --on-active=5 --timer-property=AccuracySec=1s \
                           systemctl poweroff 2>&1";
 
     let hosts = run.session.fleet.hosts();
@@ -142,7 +144,10 @@ async fn power_off(run: &CommandRun, names: &[HostName]) -> Vec<Problem> {
         let mut output = Vec::new();
         let mut add_line = |line: &str| output.push(line.to_owned());
         let within = Duration::from_secs(30);
-        match remote.run_script(SCRIPT, within, &mut add_line).await {
+        match remote
+            .run_script(POWER_OFF_SCRIPT, within, &mut add_line)
+            .await
+        {
             Ok(Some(0)) => return None,
             Ok(_) => {}
             Err(error) => output.push(error.to_string()),

@@ -53,7 +53,7 @@ struct UpgradeRequest {
 enum UpgradeAction {
     /// Change the service to this version.
     Version(String),
-    /// Finalize the present version.
+    /// Finalize the upgrade to the version that runs now.
     Finalized,
 }
 

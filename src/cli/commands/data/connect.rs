@@ -2,21 +2,23 @@
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
+use std::process::Stdio;
 
 use anyhow::Context as _;
 use clap::Args;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpgrp, getpid, kill_process};
 use serde_json::json;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::debug;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::Cluster;
-use sdtd_model::event::{ClientAddress, SCHEMA};
+use sdtd_model::event::{ClientAddress, SCHEMA_VERSION};
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::{LocalProgram, Tunnel, Variables, local_environment, plan_tunnels};
 use sdtd_run::Observed;
+use sdtd_run::fleet::is_password_variable;
 use sdtd_run::tunnels::OpenTunnels;
 
 use crate::cli::args::global::GlobalArgs;
@@ -30,10 +32,6 @@ use crate::cli::output::output_error;
 use crate::report::{address_lines, can_ask_secret, print_note, standard_output};
 
 use super::shell::template_failure;
-
-/// `setpriv --pdeathsig` terminates the child command if sdtd is killed. Safe Rust can't set a
-/// child's parent-death signal.
-const SETPRIV: &str = "/usr/bin/setpriv";
 
 #[derive(Debug, Args)]
 pub struct ConnectArgs {
@@ -190,7 +188,7 @@ async fn print_and_wait(
 
     let mut out = standard_output();
     if global.json {
-        let document = json!({ "v": SCHEMA, "addresses": addresses, "left_out": left_out });
+        let document = json!({ "v": SCHEMA_VERSION, "addresses": addresses, "left_out": left_out });
         out.write_json_line(&document).map_err(output_error)?;
     } else {
         let mut lines = address_lines(&addresses);
@@ -242,9 +240,6 @@ fn program_variables(
 /// Runs a command with sdtd's streams and terminal, and ends with its exit code.
 async fn run_local_command(words: &[String], variables: Variables) -> CommandResult {
     let mut line = Vec::new();
-    if Path::new(SETPRIV).exists() {
-        line.extend([SETPRIV, "--pdeathsig", "TERM", "--"]);
-    }
     // The shell names a missing program, and exits with 127.
     match words {
         [_] => line.extend(["sh", "-c"]),
@@ -256,6 +251,11 @@ async fn run_local_command(words: &[String], variables: Variables) -> CommandRes
     let mut interrupts = signal(SignalKind::interrupt()).context("Ctrl-C can't be handled")?;
     let mut command = Command::new(line[0]);
     command.args(&line[1..]).envs(variables);
+    for (name, _) in std::env::vars_os() {
+        if is_password_variable(&name.to_string_lossy()) {
+            command.env_remove(name);
+        }
+    }
     // Without a terminal the command gets a process group, so that signals reach its children too.
     let has_terminal = can_ask_secret();
     if !has_terminal {
@@ -263,6 +263,9 @@ async fn run_local_command(words: &[String], variables: Variables) -> CommandRes
     }
     let mut child = command.spawn().context("the command can't be started")?;
     let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    let watchdog = pid
+        .map(|pid| spawn_watchdog(pid, has_terminal))
+        .transpose()?;
     let forward = |signal| {
         let send = if has_terminal {
             kill_process
@@ -282,6 +285,31 @@ async fn run_local_command(words: &[String], variables: Variables) -> CommandRes
             () = terminations.receive() => forward(Signal::TERM),
         }
     };
+    if let Some(mut watchdog) = watchdog
+        && let Err(error) = watchdog.kill().await
+    {
+        debug!(%error, "could not stop the watchdog");
+    }
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     CommandError::of_exit_code(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+}
+
+/// Starts a process that terminates the command if sdtd is killed: its input closes when sdtd ends.
+fn spawn_watchdog(command: Pid, shares_group: bool) -> anyhow::Result<Child> {
+    // A negative target is a process group. At a terminal that is the job, if sdtd leads one.
+    let target = if !shares_group {
+        -command.as_raw_pid()
+    } else if getpgrp() == getpid() {
+        -getpid().as_raw_pid()
+    } else {
+        command.as_raw_pid()
+    };
+    Command::new("sh")
+        .args(["-c", &format!("read -r _; kill -TERM {target}")])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .process_group(0)
+        .spawn()
+        .context("sh can't be started")
 }

@@ -9,7 +9,7 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::messaging::{LogPosition, OffsetMetadata, TopicPartition};
 use sdtd_inventory::nearest::suggest_names;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::{ClusterSnapshot, Collector, GroupSnapshot, PartitionSnapshot};
 use sdtd_traffic::{ResetTarget, parse_position, plan_offset_reset};
 
@@ -142,7 +142,7 @@ impl GroupsContext<'_> {
         } = &self.snapshot;
         let is_complete = self.snapshot.has_all_groups();
         if self.global.json {
-            print_document(&json!({ "v": SCHEMA, "groups": groups, "missing": missing }))?;
+            print_document(&json!({ "v": SCHEMA_VERSION, "groups": groups, "missing": missing }))?;
         } else if is_complete || !groups.is_empty() {
             print_text(&cluster_tables::build_groups_table(groups).to_text())?;
             groups.iter().try_for_each(print_beyond_end_notes)?;
@@ -169,7 +169,7 @@ impl GroupsContext<'_> {
         let group = self.find_group(name)?;
         if self.global.json {
             print_document(
-                &json!({ "v": SCHEMA, "group": group, "missing": self.snapshot.missing }),
+                &json!({ "v": SCHEMA_VERSION, "group": group, "missing": self.snapshot.missing }),
             )?;
         } else {
             print_text(&cluster_tables::format_group_details(group))?;
@@ -207,7 +207,7 @@ impl GroupsContext<'_> {
 
         if self.global.json {
             print_document(
-                &json!({ "v": SCHEMA, "group": name, "dry_run": args.dry_run, "changes": changes }),
+                &json!({ "v": SCHEMA_VERSION, "group": name, "dry_run": args.dry_run, "changes": changes }),
             )?;
         } else {
             print_text(&cluster_tables::format_offset_changes(&changes))?;
@@ -280,7 +280,9 @@ impl GroupsContext<'_> {
             .await
             .map_err(add_race_help)?;
         if self.global.json {
-            return Ok(print_document(&json!({ "v": SCHEMA, "deleted": group }))?);
+            return Ok(print_document(
+                &json!({ "v": SCHEMA_VERSION, "deleted": group }),
+            )?);
         }
         print_text(&format!("Deleted group {name}."))?;
         Ok(())

@@ -9,7 +9,7 @@ use sdtd_inventory::Cluster;
 use sdtd_inventory::nearest::suggest_names;
 use sdtd_model::DesiredJob;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::JobName;
 use sdtd_plan_model::{JobAction, JobStart};
 use sdtd_run::observe::{observe_jobs, read_job_log};
@@ -110,7 +110,7 @@ async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandRes
         let problems: Vec<Problem> = engines.into_values().filter_map(Result::err).collect();
 
         let written = if global.json {
-            out.write_json(&json!({ "v": SCHEMA, "jobs": rows, "problems": problems }))
+            out.write_json(&json!({ "v": SCHEMA_VERSION, "jobs": rows, "problems": problems }))
         } else if rows.is_empty() {
             out.write_line("The inventory has no `jobs:`.")
         } else {
@@ -135,7 +135,7 @@ async fn print_job_log(global: &GlobalArgs, mut subject: JobArg, count: usize) -
         let log = read_job_log(&run.session, observed, &job.engine, name).await?;
         let (lines, mut out) = (&log[log.len().saturating_sub(count)..], standard_output());
         let written = if global.json {
-            out.write_json(&json!({ "v": SCHEMA, "job": name, "lines": lines }))
+            out.write_json(&json!({ "v": SCHEMA_VERSION, "job": name, "lines": lines }))
         } else {
             lines
                 .iter()

@@ -15,7 +15,7 @@ use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{BatchCompression, ProducerOptions, QueuedMessage};
 use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::LoginName;
 use sdtd_run::Observed;
 use sdtd_traffic::{
@@ -288,7 +288,8 @@ fn print_total(
     bytes: usize,
 ) -> Result<(), CommandFailure> {
     if global.json {
-        let total = json!({ "v": SCHEMA, "topic": topic, "messages": count, "bytes": bytes });
+        let total =
+            json!({ "v": SCHEMA_VERSION, "topic": topic, "messages": count, "bytes": bytes });
         return standard_output()
             .write_json_line(&total)
             .map_err(output_error);

@@ -174,6 +174,11 @@ fn find_target(cluster: &Cluster, catalog: &Catalog, name: &str) -> Result<Targe
         (Some(service), ..) => (service, None),
         (None, Some((job, desired)), _) => (&desired.engine, Some(job.clone())),
         (None, None, Some(host)) => return Ok(Target::Host(host)),
+        (None, None, None) if find_host(subject).is_some() => {
+            let cause =
+                format!("`{subject}` is a host, and `@` can only follow a service or a job");
+            return Err(usage_error(cause, &format!("run `sdtd shell {subject}`")));
+        }
         (None, None, None) => {
             let cause = format!("the inventory has no service, app, job or host `{subject}`");
             return Err(usage_error(cause, &known_names()));

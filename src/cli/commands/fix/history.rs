@@ -8,7 +8,7 @@ use tracing::debug;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Event, Problem, SCHEMA};
+use sdtd_model::event::{Event, Problem, SCHEMA_VERSION};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::user_folders::UserFolders;
@@ -121,7 +121,7 @@ fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailur
     };
 
     let printed = if global.json {
-        out.write_json(&serde_json::json!({ "v": SCHEMA, "runs": past }))
+        out.write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "runs": past }))
     } else {
         let rows: Vec<Vec<String>> = past.iter().map(run_row).collect();
         let headers = [
@@ -151,7 +151,7 @@ fn print_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> 
     let rows = phase_timings(&read_events(log)?);
     let mut out = standard_output();
     let printed = if global.json {
-        out.write_json(&serde_json::json!({ "v": SCHEMA, "timings": rows }))
+        out.write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "timings": rows }))
     } else {
         out.write_lines(&report::timing_lines(&rows))
     };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 use sdtd_run::verify::instance_summaries;
 
 use crate::cli::args::global::GlobalArgs;
@@ -83,7 +83,9 @@ fn print_result(
 ) -> std::io::Result<()> {
     let mut out = standard_output();
     if global.json {
-        return out.write_json(&serde_json::json!({ "v": SCHEMA, "file": file, "missed": missed }));
+        return out.write_json(
+            &serde_json::json!({ "v": SCHEMA_VERSION, "file": file, "missed": missed }),
+        );
     }
     for item in missed {
         out.write_check(StatusMark::Warning, "missing:", 0, item)?;

@@ -12,7 +12,7 @@ use tracing::debug;
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_drill::{DrillSpec, FaultSpec};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::{format_alerting_rules, format_grafana_dashboard};
 use sdtd_plan::{Diagram, current_exposures, find_topic_service, planned_memory_budgets};
 use sdtd_run::fleet::Fleet;
@@ -199,7 +199,7 @@ fn print_link(
         )
     };
     if global.json {
-        let event = serde_json::json!({ "v": SCHEMA, "event": "listening", "url": url });
+        let event = serde_json::json!({ "v": SCHEMA_VERSION, "event": "listening", "url": url });
         return standard_output()
             .write_json_line(&event)
             .map_err(output_error);

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::failure::CommandFailure;
 use sdtd_drill::PastDrill;
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 use sdtd_plan::Diagram;
 use sdtd_run::observe::observe_reachable;
 use sdtd_traffic::{BenchResult, now_ms};
@@ -73,7 +73,7 @@ pub(crate) async fn run_report_command(global: &GlobalArgs, args: &ReportArgs) -
         .map_err(CommandFailure::from)?;
 
     let written = if global.json {
-        out.write_json(&serde_json::json!({ "v": SCHEMA, "file": file }))
+        out.write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "file": file }))
     } else {
         out.write_line(&format!("Wrote {}.", file.display()))
     };

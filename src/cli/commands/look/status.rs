@@ -62,7 +62,7 @@ const LIST_TOPICS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the brokers may take for two samples of their groups.
 const SAMPLE_GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The state of an instance in a crash loop, which systemd keeps restarting.
-const CRASHING: &str = "crashing";
+const STATE_CRASHING: &str = "crashing";
 /// The maximum number and age of the log lines that are shown for a failed instance.
 const MAX_LOG_LINES: usize = 4;
 const MAX_LOG_AGE: Duration = Duration::from_secs(180);
@@ -248,7 +248,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     if global.json {
         let (unreachable, refused) = split_host_errors(failed);
         let document = StatusDocument {
-            v: sdtd_model::event::SCHEMA,
+            v: sdtd_model::event::SCHEMA_VERSION,
             cluster: observed.cluster.name.to_string(),
             healthy: healthy && failed.is_empty(),
             summary: sentence,
@@ -430,7 +430,8 @@ fn summarize(
     let unhealthy = rows
         .iter()
         .filter(|row| !row.healthy && !row.leaving && row.is_host_reachable);
-    let (crashing, others): (Vec<_>, Vec<_>) = unhealthy.partition(|row| row.state == CRASHING);
+    let (crashing, others): (Vec<_>, Vec<_>) =
+        unhealthy.partition(|row| row.state == STATE_CRASHING);
     let (stopped, ailing): (Vec<_>, Vec<_>) =
         others.into_iter().partition(|row| row.state != "active");
     let ids_of = |rows: Vec<&InstanceRow>| {
@@ -567,7 +568,7 @@ async fn explain_failure(
     if row.state == "inactive" && !state_paths.pidfiles {
         return;
     }
-    let is_crashing = row.state == CRASHING;
+    let is_crashing = row.state == STATE_CRASHING;
     // Ignore errors from before the current process started, unless the instance is crash-looping.
     let uptime = row.uptime_s.filter(|_| !is_crashing);
     let max_age = uptime.map_or(MAX_LOG_AGE, |s| MAX_LOG_AGE.min(Duration::from_secs(s)));
@@ -623,7 +624,7 @@ async fn instance_row(
     InstanceRow {
         instance: member.id.to_string(),
         state: if is_crashing {
-            CRASHING.to_owned()
+            STATE_CRASHING.to_owned()
         } else {
             state
         },

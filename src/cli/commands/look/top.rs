@@ -4,7 +4,7 @@ use clap::Args;
 use tracing::debug;
 
 use crate::failure::CommandFailure;
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 use sdtd_run::Observed;
 
 use crate::cli::args::global::GlobalArgs;
@@ -60,7 +60,8 @@ async fn show_metrics(
 
     let snapshot = collector.snapshot_with_rates().await;
     if global.json {
-        let document = serde_json::json!({ "v": SCHEMA, "cluster": cluster, "snapshot": snapshot });
+        let document =
+            serde_json::json!({ "v": SCHEMA_VERSION, "cluster": cluster, "snapshot": snapshot });
         return standard_output()
             .write_json(&document)
             .map_err(output_error);

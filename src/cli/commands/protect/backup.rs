@@ -9,7 +9,7 @@ use sdtd_backup::{
     BackupFolder, BackupLocation, BackupOptions, Manifest, PreparedRestore, StoredBackup,
     create_backup,
 };
-use sdtd_model::event::{Problem, RunSummary, SCHEMA};
+use sdtd_model::event::{Problem, RunSummary, SCHEMA_VERSION};
 use sdtd_model::id::ServiceName;
 use sdtd_plan::find_unfinished_restores;
 use sdtd_run::observe::observe_majority;
@@ -202,7 +202,7 @@ async fn print_backups(
     let (backups, problems) = folder.list_backups().await?;
     let mut output = standard_output();
     if global.json {
-        let document = json!({ "v": SCHEMA, "backups": backups, "problems": problems });
+        let document = json!({ "v": SCHEMA_VERSION, "backups": backups, "problems": problems });
         return output.write_json(&document).map_err(output_error);
     }
 

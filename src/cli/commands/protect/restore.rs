@@ -21,7 +21,7 @@ use sdtd_traffic::format_local_time;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
-use crate::cli::context::change::UNCHANGED;
+use crate::cli::context::change::UNCHANGED_HEADLINE;
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::context::live_cluster::create_store_prober;
 use crate::cli::context::operator::{ask_to_continue, confirm_by_name};
@@ -66,7 +66,7 @@ pub(crate) async fn run_restore_command(global: &GlobalArgs, args: &RestoreArgs)
     let run = begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
     let (observed, confirmed) = match Box::pin(confirm_restore(global, args, &run)).await {
         Ok(confirmed) => confirmed,
-        Err(error) => return Err(run.fail(error, UNCHANGED).await),
+        Err(error) => return Err(run.fail(error, UNCHANGED_HEADLINE).await),
     };
 
     let locked = run.with_lock(&observed, async |lock| {
@@ -77,7 +77,7 @@ pub(crate) async fn run_restore_command(global: &GlobalArgs, args: &RestoreArgs)
         restored
     });
     match locked.await {
-        Err(failure) => Err(run.fail(failure, UNCHANGED).await),
+        Err(failure) => Err(run.fail(failure, UNCHANGED_HEADLINE).await),
         Ok((Err(failure), summary)) => Err(run.fail_with_summary(failure, summary).await),
         Ok((Ok(()), summary)) => {
             run.finish_with_summary(summary).await;
@@ -166,7 +166,8 @@ fn describe_restore(
     }
     if !present.is_empty() {
         lines.push(
-            "this deletes the data in the databases, topics and folders that the backup has too"
+            "each database, keyspace, topic and top folder that the backup has too is replaced as a \
+             whole, with its newer tables and files; the others stay. The data now:"
                 .to_owned(),
         );
         lines.extend(present.iter().map(|line| format!("  {line}")));
@@ -213,7 +214,7 @@ async fn apply_restore(
         }
         !args.no_start
     } else if report.is_unchanged() {
-        UNCHANGED.clone_into(&mut summary.headline);
+        UNCHANGED_HEADLINE.clone_into(&mut summary.headline);
         clients.job_start = JobStart::Resume;
         was_intact
     } else {

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_plan::{SecretSetting, secret_settings};
 use sdtd_run::observe::observe_reachable;
 
@@ -88,7 +88,8 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     };
 
     let line = if global.json {
-        json!({ "v": SCHEMA, "service": service, "setting": name, "value": value }).to_string()
+        json!({ "v": SCHEMA_VERSION, "service": service, "setting": name, "value": value })
+            .to_string()
     } else {
         value
     };
@@ -114,7 +115,7 @@ async fn store_sudo_password(global: &GlobalArgs, opened: OpenedInventory) -> Co
     let hosts = saved?;
 
     if global.json {
-        let document = json!({ "v": SCHEMA, "stored_for": hosts });
+        let document = json!({ "v": SCHEMA_VERSION, "stored_for": hosts });
         return Ok(standard_output()
             .write_json(&document)
             .map_err(output_error)?);
@@ -137,7 +138,8 @@ fn print_secret_names(global: &GlobalArgs, secrets: &[SecretSetting<'_>]) -> std
         let entries = secrets.iter().map(|secret| {
             json!({ "service": secret.service, "setting": secret.name, "help": secret.spec.help })
         });
-        return out.write_json(&json!({ "v": SCHEMA, "secrets": entries.collect::<Vec<_>>() }));
+        return out
+            .write_json(&json!({ "v": SCHEMA_VERSION, "secrets": entries.collect::<Vec<_>>() }));
     }
     if secrets.is_empty() {
         return out.write_line("The services of this cluster have no secrets.");

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::edit::set_keyword;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_plan::{Audience, SecurityAction, current_exposures, exposure_help, recorded_security};
 use sdtd_run::Observed;
 use sdtd_run::observe::security_notes;
@@ -78,7 +78,7 @@ pub(crate) async fn run_security_command(
             with_reachable_hosts(global, inventory, "security", async |run, observed| {
                 let (path, mut out) = (write_ca_file(run, observed)?, standard_output());
                 if global.json {
-                    out.write_json(&json!({ "v": SCHEMA, "ca_file": path }))
+                    out.write_json(&json!({ "v": SCHEMA_VERSION, "ca_file": path }))
                 } else {
                     out.write_line(&path.to_string_lossy())
                 }
@@ -144,7 +144,7 @@ async fn print_security(
     let mut out = standard_output();
     if global.json {
         let document = json!({
-            "v": SCHEMA, "phase": phase, "authorities": authorities, "open": exposures, "notes": notes,
+            "v": SCHEMA_VERSION, "phase": phase, "authorities": authorities, "open": exposures, "notes": notes,
         });
         return out.write_json(&document).map_err(output_error);
     }

@@ -8,7 +8,7 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::ClientAccess;
 use sdtd_inventory::nearest::suggest_names;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::LoginName;
 use sdtd_model::security::SecurityPhase;
 use sdtd_run::Observed;
@@ -112,7 +112,7 @@ impl UsersContext<'_> {
         let mut out = standard_output();
         if self.global.json {
             let document = json!({
-                "v": SCHEMA, "logins": wanted, "changes": found.changes, "unlisted": found.unlisted,
+                "v": SCHEMA_VERSION, "logins": wanted, "changes": found.changes, "unlisted": found.unlisted,
             });
             return out.write_json(&document).map_err(output_error);
         }
@@ -223,7 +223,7 @@ impl UsersContext<'_> {
 
         let document = format!(
             "{}\n",
-            json!({ "v": SCHEMA, "access": access, "settings": text })
+            json!({ "v": SCHEMA_VERSION, "access": access, "settings": text })
         );
         standard_output()
             .write_raw(if self.global.json { &document } else { text })
@@ -280,7 +280,7 @@ impl UsersContext<'_> {
 
         let mut out = standard_output();
         if self.global.json {
-            out.write_json(&json!({ "v": SCHEMA, "deleted": login }))
+            out.write_json(&json!({ "v": SCHEMA_VERSION, "deleted": login }))
         } else {
             out.write_line(&format!("deleted {login}"))
         }

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::{ErrorCode, code_suffix};
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::examine_boards;
 use sdtd_plan::{
     Audience, CheckVerdict, Exposure, HostCheck, PackageOffers, SUDO_CHECK, SudoUsers,
@@ -129,7 +129,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let (unreachable, refused) = split_host_errors(&observed.missing);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
-        v: SCHEMA,
+        v: SCHEMA_VERSION,
         cluster,
         verdict: verdict.unwrap_or(CheckVerdict::Pass),
         checks: &checks,

@@ -16,7 +16,7 @@ use sdtd_inventory::{
     check_inventory, is_login_name, parse_host_list, placement_problem, suggested_count,
 };
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::{ClusterName, ServiceName};
 
 use super::init_example::{example_names, write_example};
@@ -482,7 +482,7 @@ fn print_inventory_summary(
     let mut out = standard_output();
     if global.json {
         return out.write_json(&serde_json::json!({
-            "v": SCHEMA, "inventory": args.inventory_file(), "cluster": draft.cluster, "hosts": draft.hosts.len(),
+            "v": SCHEMA_VERSION, "inventory": args.inventory_file(), "cluster": draft.cluster, "hosts": draft.hosts.len(),
             "services": draft.services,
         }));
     }

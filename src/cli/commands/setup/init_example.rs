@@ -9,7 +9,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::event::{Problem, SCHEMA_VERSION};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::output::output_error;
@@ -95,7 +95,7 @@ fn print_summary(global: &GlobalArgs, example: &Example) -> io::Result<()> {
     let name = example.name;
     if global.json {
         let inventory = Path::new(name).join("inventory.yaml");
-        return out.write_json(&serde_json::json!({ "v": SCHEMA, "inventory": inventory }));
+        return out.write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "inventory": inventory }));
     }
 
     let files = count_noun(example.files.len(), "file");

@@ -72,7 +72,7 @@ struct PlanFormat {
 /// The content of a file that `sdtd plan --out` writes: a plan, and the paths of its packages.
 #[derive(Serialize, Deserialize)]
 pub struct SavedPlan {
-    /// The plan.
+    /// The plan that `sdtd plan --out` saved.
     pub plan: Plan,
     /// The paths of the packages that the plan sends, by SHA-256.
     pub files: BTreeMap<String, PathBuf>,
@@ -261,7 +261,7 @@ pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailu
     // Parse only the format version first: the rest may not deserialize if the version differs.
     let saved: SavedPlanFormat =
         serde_json::from_str(&text).map_err(|e| unusable_plan_error(e.to_string()))?;
-    if saved.plan.format != sdtd_plan_model::FORMAT {
+    if saved.plan.format != sdtd_plan_model::PLAN_FORMAT_VERSION {
         let problem = Problem::new(
             ErrorCode::SavedPlanUnusable,
             format!(

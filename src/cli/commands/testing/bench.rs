@@ -8,7 +8,7 @@ use clap::Args;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::messaging::BatchCompression;
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 use sdtd_run::Observed;
 use sdtd_traffic::{
     BenchEvent, BenchResult, BenchRun, LoadForecast, LoadPlacement, PayloadKind, SampleKind,
@@ -135,7 +135,7 @@ pub(crate) async fn run_bench_command(global: &GlobalArgs, args: &BenchArgs) -> 
     );
     if global.json {
         return Ok(standard_output()
-            .write_json(&serde_json::json!({ "v": SCHEMA, "results": results }))
+            .write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "results": results }))
             .map_err(output_error)?);
     }
     print_text(&bench_text::format_history(&results))?;
@@ -210,7 +210,9 @@ fn print_and_keep_result(
         .rfind(|earlier| earlier.workload == result.workload);
     if global.json {
         standard_output()
-            .write_json(&serde_json::json!({ "v": SCHEMA, "result": result, "previous": previous }))
+            .write_json(
+                &serde_json::json!({ "v": SCHEMA_VERSION, "result": result, "previous": previous }),
+            )
             .map_err(output_error)?;
     } else {
         print_text(&bench_text::format_result(result, previous.as_ref()))?;

@@ -11,7 +11,7 @@ use tracing::debug;
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::service_name_of_folder;
 use sdtd_inventory::{FindingSeverity, FindingStyle, Findings};
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::SCHEMA_VERSION;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::secret::mask_line;
 use sdtd_plan::{DesiredFile, PlanInput, assumed_facts, plan, rendered_files};
@@ -111,7 +111,7 @@ fn create_service(global: &GlobalArgs, args: &NewServiceArgs) -> Result<(), Comm
     let paths: Vec<&str> = files.iter().map(|(path, _)| *path).collect();
     let mut out = standard_output();
     let printed = if global.json {
-        out.write_json(&json!({ "v": SCHEMA, "folder": folder, "files": paths }))
+        out.write_json(&json!({ "v": SCHEMA_VERSION, "folder": folder, "files": paths }))
     } else {
         out.write_lines(&[
             format!(
@@ -283,7 +283,7 @@ fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> st
     let mut out = standard_output();
     if global.json {
         let files: Vec<&Findings> = results.iter().flat_map(|(_, files)| files).collect();
-        return out.write_json(&json!({ "v": SCHEMA, "files": files }));
+        return out.write_json(&json!({ "v": SCHEMA_VERSION, "files": files }));
     }
     for (folder, files) in results {
         for file in files {
@@ -358,7 +358,7 @@ fn print_rendered_files(
                 .collect();
             if global.json {
                 out.write_json_line(&json!({
-                    "v": SCHEMA, "instance": id, "host": id.host,
+                    "v": SCHEMA_VERSION, "instance": id, "host": id.host,
                     "path": file.path, "mode": file.mode, "text": text,
                 }))?;
             } else {

@@ -6,7 +6,7 @@ use crate::admin::{
 };
 use crate::drill::healed::{ClusterSnapshot, find_cluster_problems};
 
-const NOW: u64 = 0x0123_5000;
+const NOW_SECONDS: u64 = 0x0123_5000;
 
 fn view() -> ClusterMetadata {
     let broker = |id: i32| BrokerMetadata {
@@ -39,7 +39,7 @@ fn healthy_snapshot() -> ClusterSnapshot {
         expected: vec![1, 2],
         views: [(1, view()), (2, view())].into(),
         controllers: [Some(2)].into(),
-        now: NOW,
+        now: NOW_SECONDS,
         ..ClusterSnapshot::default()
     }
 }

@@ -17,21 +17,21 @@ struct Case {
     stalls: bool,
 }
 
-const BEGAN: u64 = 1_000_000;
-const WINDOW: TimeWindow = TimeWindow {
-    from: BEGAN + 10_000,
-    to: BEGAN + 20_000,
+const LOAD_START_MS: u64 = 1_000_000;
+const FAULT_WINDOW: TimeWindow = TimeWindow {
+    from: LOAD_START_MS + 10_000,
+    to: LOAD_START_MS + 20_000,
 };
 
 impl Case {
     fn good() -> Self {
         let mut header = LoadRecordHeader::new("run".to_owned(), "t".to_owned(), 2, (10, 100));
-        header.began = BEGAN;
+        header.began = LOAD_START_MS;
         let mut entries = Vec::new();
         let mut found = BTreeMap::new();
         for s in 0..300_u64 {
             let (p, o) = (i32::try_from(s % 2).unwrap(), i64::try_from(s / 2).unwrap());
-            let sent = BEGAN + s * 100;
+            let sent = LOAD_START_MS + s * 100;
             entries.push(LoadRecordEntry::Ack {
                 p,
                 o,
@@ -47,7 +47,9 @@ impl Case {
             });
             found.insert(at(p, o), StoredMessage::Ours(s));
         }
-        entries.push(LoadRecordEntry::End { at: BEGAN + 30_000 });
+        entries.push(LoadRecordEntry::End {
+            at: LOAD_START_MS + 30_000,
+        });
         let reading = |leaders: [(i32, i32); 2]| TopicReadResult {
             leaders: leaders.into(),
             found: found.clone(),
@@ -67,7 +69,7 @@ impl Case {
             record: &self.record,
             readings: &self.readings,
             replicas: &self.replicas,
-            window: Some(WINDOW),
+            window: Some(FAULT_WINDOW),
             least: self.least,
             stalls: self.stalls,
         })
@@ -91,7 +93,7 @@ fn at(partition: i32, offset: i64) -> TopicPosition {
 }
 
 fn during(at: u64) -> bool {
-    (WINDOW.from..WINDOW.to).contains(&at)
+    (FAULT_WINDOW.from..FAULT_WINDOW.to).contains(&at)
 }
 
 #[test]
@@ -214,7 +216,7 @@ fn ack_with_wrong_offset_is_reported_as_loss() {
 #[test]
 fn two_acks_for_one_offset_are_reported() {
     let mut case = Case::good();
-    let (sent, at) = (BEGAN, BEGAN + 29_000);
+    let (sent, at) = (LOAD_START_MS, LOAD_START_MS + 29_000);
     let again = LoadRecordEntry::Ack {
         p: 0,
         o: 0,
@@ -256,8 +258,8 @@ fn too_few_acknowledgements_in_a_phase_prove_nothing() {
 
 #[test]
 fn stalled_producer_is_reported_with_its_pause() {
-    let mut case =
-        Case::good().without(|e| e.time_ms() > WINDOW.from && e.time_ms() < BEGAN + 30_000);
+    let mut case = Case::good()
+        .without(|e| e.time_ms() > FAULT_WINDOW.from && e.time_ms() < LOAD_START_MS + 30_000);
     case.stalls = true;
     let verdict = case.judge();
     assert_eq!(
@@ -273,7 +275,7 @@ fn stalled_producer_is_reported_with_its_pause() {
 
 #[test]
 fn a_load_that_ended_before_the_fault_did_is_reported() {
-    let mut case = Case::good().without(|e| e.time_ms() >= WINDOW.to);
+    let mut case = Case::good().without(|e| e.time_ms() >= FAULT_WINDOW.to);
     case.least = 1;
     let verdict = case.judge();
     assert_eq!(verdict.wrong.len(), 2, "{:?}", verdict.wrong);
@@ -282,7 +284,7 @@ fn a_load_that_ended_before_the_fault_did_is_reported() {
 
 #[test]
 fn stalled_reader_is_reported() {
-    let late = |at: u64| at >= WINDOW.to;
+    let late = |at: u64| at >= FAULT_WINDOW.to;
     let case = Case::good().without(|e| matches!(e, LoadRecordEntry::Read { at, .. } if late(*at)));
     case.assert_only_problem("after: the consumer read nothing");
 }
@@ -332,7 +334,7 @@ fn incomplete_read_is_reported() {
 #[test]
 fn unacknowledged_message_may_be_present_or_absent() {
     let mut case = Case::good();
-    let (sent, at) = (BEGAN, BEGAN + 15_000);
+    let (sent, at) = (LOAD_START_MS, LOAD_START_MS + 15_000);
     for (s, why) in [(400, "timed out"), (401, "timed out"), (402, "refused")] {
         let why = why.to_owned();
         case.record.entries.push(LoadRecordEntry::Unsure {

@@ -17,7 +17,7 @@ pub struct AssignableBroker {
 /// A partition as input of the replica assignment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssignedPartition {
-    /// The topic.
+    /// The name of the partition's topic.
     pub topic: String,
     /// The partition's index.
     pub index: i32,

@@ -43,7 +43,7 @@ pub enum MoveObstacle {
         "broker {broker} has {free} bytes free and would get {incoming}; it needs a fifth more than that"
     )]
     NoRoom {
-        /// The broker.
+        /// The ID of the broker that has too little free disk space.
         broker: i32,
         /// The broker's free disk space in bytes.
         free: u64,
@@ -53,7 +53,7 @@ pub enum MoveObstacle {
     /// Partitions have no leader, so that nothing can be copied from them.
     #[error("these partitions have no leader: {}", name_first(partitions))]
     Offline {
-        /// The partitions.
+        /// The partitions that have no leader.
         partitions: Vec<String>,
     },
 }

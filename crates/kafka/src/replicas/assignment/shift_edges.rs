@@ -26,9 +26,9 @@ enum CountChange {
 /// Whether the scratch marks of racks or hosts are set or cleared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnitMark {
-    /// Set the marks.
+    /// Set the scratch marks of the racks or hosts.
     Set,
-    /// Clear the marks.
+    /// Clear the scratch marks of the racks or hosts.
     Clear,
 }
 
@@ -45,9 +45,9 @@ pub(super) struct ShiftEdges {
 }
 
 /// Marks a broker that has a replica of the partition now.
-const HAD: u8 = 1;
+const HAS_REPLICA_BIT: u8 = 1;
 /// Marks a broker that is chosen to have a replica of the partition.
-const CHOSEN: u8 = 2;
+const CHOSEN_BIT: u8 = 2;
 
 impl ShiftEdges {
     pub(super) fn new(assignment: &AssignmentState<'_>) -> Self {
@@ -80,10 +80,10 @@ impl ShiftEdges {
         let tight = part.units > 1 && assignment.occupied_units(partition) <= part.units;
 
         for slot in part.old.iter().flatten() {
-            self.marks[*slot] |= HAD;
+            self.marks[*slot] |= HAS_REPLICA_BIT;
         }
         for slot in &part.chosen {
-            self.marks[*slot] |= CHOSEN;
+            self.marks[*slot] |= CHOSEN_BIT;
         }
 
         for from in &part.chosen {
@@ -94,10 +94,11 @@ impl ShiftEdges {
             let base = self.index_of(*from, 0);
             let slots = assignment.unit.iter().zip(&self.marks).enumerate();
             for (to, (unit, mark)) in slots {
-                if mark & CHOSEN != 0 || bound && *unit != own_unit && self.others[*unit] {
+                if mark & CHOSEN_BIT != 0 || bound && *unit != own_unit && self.others[*unit] {
                     continue;
                 }
-                let at = base + to * COST_LEVELS + usize::from(mark & HAD == 0) + 1 - saved;
+                let at =
+                    base + to * COST_LEVELS + usize::from(mark & HAS_REPLICA_BIT == 0) + 1 - saved;
                 if change == CountChange::Add {
                     self.counts[at] += 1;
                 } else {

@@ -26,7 +26,7 @@ pub const THROTTLE_RATE_KEYS: [&str; 2] = [
     "follower.replication.throttled.rate",
 ];
 /// The list entry that throttles all replicas of a topic. sdtd never sets it.
-const ALL: &str = "*";
+const ALL_REPLICAS: &str = "*";
 
 /// Returns a replica in the form of Kafka's throttle settings, `PARTITION:BROKER`.
 pub(super) fn throttled_replica(partition: i32, broker: i32) -> String {
@@ -187,7 +187,7 @@ async fn update_throttle_lists(
             };
             let current = throttled_replicas(entries, key);
             let Some(new_list) =
-                update(topic, &current, sdtd_replicas).filter(|_| !current.contains(ALL))
+                update(topic, &current, sdtd_replicas).filter(|_| !current.contains(ALL_REPLICAS))
             else {
                 continue;
             };

@@ -183,7 +183,11 @@ impl PackageRelay {
         ];
         let assignments = variables.map(|(name, value)| format!("{name}={}\n", quote(value)));
         let hold = include_str!("hold.sh");
-        format!("{}{}{hold}", assignments.concat(), sdtd_host::PEER_KEYS)
+        format!(
+            "{}{}{hold}",
+            assignments.concat(),
+            sdtd_host::PEER_KEY_FUNCTIONS
+        )
     }
 
     /// Returns `None` if no peer downloads from this host, or none can.

@@ -41,9 +41,9 @@ pub fn is_large_upload(chains: &[RelayChain], uplink: u64) -> bool {
 /// Why a host stops downloading from its peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerSwitchReason {
-    /// Nothing arrives.
+    /// No data arrives from the peer.
     Silent,
-    /// This machine would be clearly faster.
+    /// An upload from the operator's machine would be clearly faster than the peer.
     Slow,
     /// Too many other hosts of the chain have switched.
     TooManySwitches,

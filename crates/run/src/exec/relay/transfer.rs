@@ -30,7 +30,7 @@ const SAMPLE_DIVISOR: u64 = 4;
 
 /// A package that one host of a chain needs.
 struct RelayedPackage<'a> {
-    /// The index of the chain.
+    /// The index of the relay chain that the host belongs to.
     chain: usize,
     host: &'a HostName,
     /// The package's name and version, for messages.

@@ -24,8 +24,8 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 use crate::error::{RunError, fail_if_any};
 use crate::session::Session;
 
-const LISTEN: &str = include_str!("listen.pl");
-const DIAL: &str = include_str!("dial.pl");
+const LISTEN_SCRIPT: &str = include_str!("listen.pl");
+const DIAL_SCRIPT: &str = include_str!("dial.pl");
 /// The time after which a test listener is killed.
 const MAX_LISTENER_LIFETIME: Duration = Duration::from_secs(25);
 /// How long a test listener may take to bind its ports.
@@ -33,7 +33,7 @@ const LISTENER_START_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a host may take to connect to all other hosts.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
 /// The line that a host without Perl prints.
-const NO_PERL: &str = "no-perl";
+const NO_PERL_MARK: &str = "no-perl";
 
 /// The results of connection tests between hosts.
 #[derive(Debug, Default)]
@@ -203,7 +203,7 @@ async fn start_listeners(
 fn perl_command(program: &str, arguments: impl Iterator<Item = String>) -> String {
     let arguments: Vec<String> = arguments.map(|argument| quote(&argument)).collect();
     format!(
-        "command -v perl >/dev/null || {{ echo {NO_PERL}; exit; }}\nexec perl -e {} -- {}",
+        "command -v perl >/dev/null || {{ echo {NO_PERL_MARK}; exit; }}\nexec perl -e {} -- {}",
         quote(program),
         arguments.join(" ")
     )
@@ -216,7 +216,7 @@ async fn listen_on_free_ports(
     ports: &BTreeSet<u16>,
 ) -> Option<ListeningHost> {
     let arguments = std::iter::once(address.to_owned()).chain(ports.iter().map(u16::to_string));
-    let script = perl_command(LISTEN, arguments);
+    let script = perl_command(LISTEN_SCRIPT, arguments);
     let mut script = remote?
         .start_interactive_script(&script, MAX_LISTENER_LIFETIME)
         .await
@@ -256,9 +256,9 @@ async fn connect_to_targets(
     let mut has_perl = true;
     let mut parse_result_line = |line: &str| match line.split_once(' ') {
         Some((result, target)) => _ = results.insert(target.to_owned(), result.to_owned()),
-        None => has_perl &= line != NO_PERL,
+        None => has_perl &= line != NO_PERL_MARK,
     };
-    let script = format!("(\n{}\n)", perl_command(DIAL, targets.into_iter()));
+    let script = format!("(\n{}\n)", perl_command(DIAL_SCRIPT, targets.into_iter()));
     let ended = remote?
         .run_script(&script, DIAL_TIMEOUT, &mut parse_result_line)
         .await;

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_driver::TopicInfo;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary, SCHEMA};
+use sdtd_model::event::{Problem, RunSummary, SCHEMA_VERSION};
 use sdtd_model::id::ServiceName;
 use sdtd_model::{DesiredTopic, FEW_REPLICAS_KEY, TopicKeys};
 use sdtd_plan::recorded_topic_keys;
@@ -464,7 +464,7 @@ async fn confirm_and_change_topics(
         changes.map_err(|p| CommandFailure::new(FailureKind::Refused, p))?;
 
     let lines: Vec<String> = changes.iter().map(|change| change.text.clone()).collect();
-    let document = json!({ "v": SCHEMA, "changes": lines });
+    let document = json!({ "v": SCHEMA_VERSION, "changes": lines });
     if changes.is_empty() {
         return Ok(print_outcome(
             global,
@@ -539,7 +539,7 @@ async fn confirm_and_delete_topics(
     })
     .await?;
 
-    let document = json!({ "v": SCHEMA, "deleted": names });
+    let document = json!({ "v": SCHEMA_VERSION, "deleted": names });
     let count = report::count_noun(names.len(), "topic");
     print_outcome(global, &document, &format!("{count} deleted."))?;
     Ok(())

@@ -14,7 +14,7 @@ use sdtd_drill::{
 };
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary, SCHEMA};
+use sdtd_model::event::{Problem, RunSummary, SCHEMA_VERSION};
 use sdtd_model::text_for_people::group_digits;
 use sdtd_plan::HostPaths;
 use sdtd_run::fleet::host_state_paths;
@@ -89,7 +89,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
     let drills = load_drills(&load_catalog(global)?)?;
     if global.json {
         let listed = DrillListDocument {
-            v: SCHEMA,
+            v: SCHEMA_VERSION,
             drills: &drills,
         };
         return standard_output().write_json(&listed).map_err(output_error);

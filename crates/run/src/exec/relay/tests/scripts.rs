@@ -10,7 +10,7 @@ use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use crate::exec::relay::host_answer::{RelayHostAnswer, RelayPublicKey, authorized_key_line};
 
-const KEYS: &str = "ssh-rsa AAAA me\nssh-rsa BBBB me";
+const EXISTING_KEYS: &str = "ssh-rsa AAAA me\nssh-rsa BBBB me";
 const RUN_FOLDER: &str = "/run/sdtd-fan-out";
 
 /// Returns `hold.sh` with its variables, with the test's directory as the host.
@@ -21,18 +21,18 @@ fn hold_script(test: &ShellTest) -> String {
     );
     let stub = format!("find_authorized_keys() {{ echo '{at}/authorized_keys'; }}\n");
     let hold = include_str!("../hold.sh").replace(RUN_FOLDER, &test.path_text("run"));
-    [&variables, sdtd_host::PEER_KEYS, &stub, &hold].concat()
+    [&variables, sdtd_host::PEER_KEY_FUNCTIONS, &stub, &hold].concat()
 }
 
 /// Prepares a host that has the first bytes of one package.
 fn prepare_host(test: &ShellTest) {
-    test.write("authorized_keys", KEYS);
+    test.write("authorized_keys", EXISTING_KEYS);
     test.write("in/aa.part", "part");
 }
 
 /// Asserts that the run has left nothing on the host.
 fn assert_is_clean(test: &ShellTest, case: &str) {
-    assert_eq!(test.read("authorized_keys"), KEYS, "{case}");
+    assert_eq!(test.read("authorized_keys"), EXISTING_KEYS, "{case}");
     assert!(!test.path("state/c/fan-out").exists(), "{case}");
     assert!(!test.path("run.c").exists(), "{case}");
     let parts = test.list("in");
@@ -83,7 +83,7 @@ fn peer_access_is_revoked_however_the_run_ends() {
             let (line, others) = text.split_once('\n').unwrap();
             assert!(line.starts_with("expiry-time=\"2"), "{case}: {line}");
             assert!(line.ends_with(",restrict ssh-ed25519 K sdtd-fan-out c r1"));
-            assert_eq!(others, KEYS, "{case}");
+            assert_eq!(others, EXISTING_KEYS, "{case}");
             // The file that peers download is a hard link to the incoming file.
             let number = |name: &str| fs::metadata(test.path(name)).unwrap().ino();
             assert_eq!(number("in/aa.fan-r1"), number("in/aa.part"), "{case}");
@@ -156,12 +156,12 @@ fn pull(test: &ShellTest, peer: &str) -> ScriptOutput {
 
 #[test]
 fn pull_resumes_and_reports_progress() {
-    const SEND: &str = "echo welcome; echo @sdtd; tail -c +$((from + 1)) package";
+    const SEND_SCRIPT: &str = "echo welcome; echo @sdtd; tail -c +$((from + 1)) package";
     let whole = package().len();
     // The peer's script, the partial file's size before and after, the exit code and the last line.
     let cases = [
-        (SEND, 0, whole, 0, "@at 120000"),
-        (SEND, 70_001, whole, 0, "@at 120000"),
+        (SEND_SCRIPT, 0, whole, 0, "@at 120000"),
+        (SEND_SCRIPT, 70_001, whole, 0, "@at 120000"),
         ("exit 1", whole, whole, 0, "@at 120000"),
         (
             "echo @sdtd; head -c 6000 package; echo lost >&2; exit 255",
@@ -205,7 +205,7 @@ fn pull_resumes_and_reports_progress() {
     }
 }
 
-const SUM: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+const CHECKSUM: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
 /// Returns a script that runs the forced command of `authorized_keys` as `sshd` would.
 fn serve_script(test: &ShellTest, asked: &str) -> String {
@@ -235,23 +235,23 @@ fn serve_script(test: &ShellTest, asked: &str) -> String {
 #[test]
 fn serve_sends_the_requested_range_and_rejects_invalid_requests() {
     let stars = "*".repeat(64);
-    let path = format!("../{}", &SUM[3..]);
+    let path = format!("../{}", &CHECKSUM[3..]);
     let cases = [
-        (format!("{SUM} 0 10"), 0, "@sdtd\n0123456789"),
-        (format!("{SUM} 4 8"), 0, "@sdtd\n4567"),
-        (format!("{SUM} 10 10"), 0, "@sdtd\n"),
-        (format!("{SUM} 8 4"), 2, ""),
-        (format!("{SUM} 0"), 2, ""),
-        (format!("{SUM} 0 10 id"), 2, ""),
-        (format!("{SUM} 0 10;id"), 2, ""),
-        (format!("{SUM} -1 10"), 2, ""),
+        (format!("{CHECKSUM} 0 10"), 0, "@sdtd\n0123456789"),
+        (format!("{CHECKSUM} 4 8"), 0, "@sdtd\n4567"),
+        (format!("{CHECKSUM} 10 10"), 0, "@sdtd\n"),
+        (format!("{CHECKSUM} 8 4"), 2, ""),
+        (format!("{CHECKSUM} 0"), 2, ""),
+        (format!("{CHECKSUM} 0 10 id"), 2, ""),
+        (format!("{CHECKSUM} 0 10;id"), 2, ""),
+        (format!("{CHECKSUM} -1 10"), 2, ""),
         (format!("{stars} 0 10"), 2, ""),
         (format!("{path} 0 10"), 2, ""),
         ("id".to_owned(), 2, ""),
         (String::new(), 2, ""),
     ];
     for test in ShellTest::in_each_shell() {
-        test.write(&format!("in/{SUM}.fan-r1"), "0123456789");
+        test.write(&format!("in/{CHECKSUM}.fan-r1"), "0123456789");
         for (asked, code, sent) in &cases {
             let out = test.run(&serve_script(&test, asked));
             let case = format!("{}: {asked}: {out:?}", test.shell_name());
@@ -264,13 +264,13 @@ fn serve_sends_the_requested_range_and_rejects_invalid_requests() {
 fn serve_streams_a_file_that_is_still_growing() {
     for test in ShellTest::in_each_shell() {
         // The package arrives late, and in pieces.
-        let name = format!("in/{SUM}.fan-r1");
+        let name = format!("in/{CHECKSUM}.fan-r1");
         fs::create_dir_all(test.path("in")).unwrap();
         let receive = format!(
             "for n in 1 2 3; do sleep 0.3; printf '{}' >>{name}; done",
             "x".repeat(10)
         );
-        let scripts = [receive, serve_script(&test, &format!("{SUM} 5 30"))];
+        let scripts = [receive, serve_script(&test, &format!("{CHECKSUM} 5 30"))];
         let sent = test.run_at_once(&scripts).pop().unwrap();
         let expected = format!("@sdtd\n{}", "x".repeat(25));
         assert_eq!(sent.stdout, expected, "{}", test.shell_name());
@@ -281,7 +281,7 @@ fn serve_streams_a_file_that_is_still_growing() {
 fn serve_times_out_if_the_package_never_arrives() {
     for test in ShellTest::in_each_shell() {
         test.write_program("sleep", "exit 0");
-        let out = test.run(&serve_script(&test, &format!("{SUM} 0 10")));
+        let out = test.run(&serve_script(&test, &format!("{CHECKSUM} 0 10")));
         assert_eq!(out.code, Some(3), "{}: {out:?}", test.shell_name());
     }
 }
