@@ -1,6 +1,7 @@
 //! How a command fails: its problems, and the kind of failure that decides the exit code.
 //!
-//! The errors of the engine's crates are converted here, and nowhere else.
+//! The errors of runs, plans and restores are converted here. An error that only one command can
+//! meet is converted in that command.
 
 use std::error::Error;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! sdtd's driver for Kafka. It speaks the wire protocol of versions 2.7 to 4, with ZooKeeper or
 //! with KRaft.
 //!
-//! The engine knows only [`driver::KafkaDriver`], through the traits of `sdtd-driver`:
+//! The engine knows only [`KafkaDriver`], through the traits of `sdtd-driver`:
 //!
 //! ```text
 //! a probe       ─▶ health_probe.rs    ─▶ yes, not yet, or broken

@@ -66,7 +66,7 @@ pub use request::{
 };
 pub use sdtd_model::id::CpuArchitecture;
 pub use wheels::{
-    DEFAULT_PYTHON, HostPlatform, LockError, lock_requirements, without_requirements,
+    DEFAULT_PYTHON, HostPlatform, RequirementsLockError, lock_requirements, without_requirements,
 };
 
 use std::path::PathBuf;

@@ -7,7 +7,7 @@
 //! - [`require_programs`] names the package of a program that is missing.
 //! - [`property_config`] and [`random_seed`] make random tests repeatable.
 //!
-//! This crate depends on `host` and the crates below it. Their unit tests can use [`ShellTest`],
+//! This crate depends on `host` and its dependencies. Their unit tests can use [`ShellTest`],
 //! but no item that exposes one of their types: Cargo builds a second copy of the crate under test,
 //! whose types are distinct. Tests of `host` on fake hosts are in `tests/hosts/`.
 

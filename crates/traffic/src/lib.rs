@@ -21,8 +21,8 @@ mod samples;
 mod value_chart;
 
 pub use bench::{
-    BenchEvent, BenchResult, BenchRun, Bottleneck, LatencyPercentiles, LoadForecast, LoadPlacement,
-    PayloadKind, SecondMeasurement, StepMeasurement, Workload, run_load_worker,
+    BenchEvent, BenchResult, BenchRun, BenchVerdict, Bottleneck, LatencyPercentiles, LoadForecast,
+    LoadPlacement, PayloadKind, SecondMeasurement, StepMeasurement, Workload, run_load_worker,
 };
 pub use message_feeder::MessageFeeder;
 pub use message_filter::{FilterVerdict, MessageFilter};

@@ -54,14 +54,14 @@ pub struct RequirementFault {
 
 /// Why requirements could not be locked.
 #[derive(Debug)]
-pub enum LockError {
+pub enum RequirementsLockError {
     /// These requirements can't be installed; the list is never empty.
     Requirements(Vec<RequirementFault>),
     /// A local file or tool has failed.
     Machine(PackageError),
 }
 
-impl From<PackageError> for LockError {
+impl From<PackageError> for RequirementsLockError {
     fn from(error: PackageError) -> Self {
         Self::Machine(error)
     }
@@ -87,7 +87,7 @@ pub async fn lock_requirements(
     file: &Path,
     platforms: &[HostPlatform],
     tools: &Path,
-) -> Result<LockedRequirements, LockError> {
+) -> Result<LockedRequirements, RequirementsLockError> {
     let file = std::path::absolute(file).map_err(PackageError::io(file))?;
     let folder = file.parent().unwrap_or(&file);
     let is_project = file.ends_with("pyproject.toml") || file.ends_with("uv.lock");
@@ -130,7 +130,7 @@ pub async fn lock_requirements(
     if locker.faults.is_empty() {
         Ok(locker.locked)
     } else {
-        Err(LockError::Requirements(locker.faults))
+        Err(RequirementsLockError::Requirements(locker.faults))
     }
 }
 
@@ -397,14 +397,14 @@ fn missing_wheel_fault(
 fn supported_platforms(
     project: &Project,
     platforms: &[HostPlatform],
-) -> Result<Vec<HostPlatform>, LockError> {
+) -> Result<Vec<HostPlatform>, RequirementsLockError> {
     let mut supported = platforms.to_vec();
     let Some(versions) = &project.requires_python else {
         return Ok(supported);
     };
     supported.retain(|platform| platform.has_python_in(versions));
     if supported.is_empty() {
-        return Err(LockError::Requirements(vec![RequirementFault {
+        return Err(RequirementsLockError::Requirements(vec![RequirementFault {
             cause: format!("the project needs Python {versions}, which the hosts don't have"),
             help: "change `requires-python` in pyproject.toml, or name the hosts' version with `--python`".to_owned(),
         }]));

@@ -17,7 +17,7 @@ use std::path::Path;
 use super::pip::run_pip;
 use super::{CpuArchitecture, PackageError, WheelSet};
 
-pub use lock::{LockError, lock_requirements};
+pub use lock::{RequirementsLockError, lock_requirements};
 pub use platform::{DEFAULT_PYTHON, HostPlatform};
 
 /// Installs the wheels of a lock file below `tree`; fails if one is missing or has another hash.

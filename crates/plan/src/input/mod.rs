@@ -24,6 +24,8 @@ use crate::packages::{HostPackage, PackageOffers};
 use crate::placement::heaps::{HeapInput, HeapSizes};
 
 /// Everything from which a plan is made: inventory, catalog, facts, packages and options.
+///
+/// Callers start from [`PlanInput::of_facts`]. The planner sets `transition` and `heaps` itself.
 #[derive(Clone, Copy)]
 pub struct PlanInput<'a> {
     /// The cluster that the inventory describes.

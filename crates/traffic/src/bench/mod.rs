@@ -23,6 +23,6 @@ pub use bench_run::{BenchEvent, BenchRun};
 pub use forecast::LoadForecast;
 pub use load_worker::run_load_worker;
 pub use step_measurement::{LatencyPercentiles, SecondMeasurement, StepMeasurement};
-pub use verdict::Bottleneck;
+pub use verdict::{BenchVerdict, Bottleneck};
 pub use worker_process::LoadPlacement;
 pub use workload::{PayloadKind, Workload};

@@ -10,7 +10,7 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::CpuArchitecture;
-use sdtd_packages::{HostPlatform, JarRoots, LockError, lock_requirements};
+use sdtd_packages::{HostPlatform, JarRoots, RequirementsLockError, lock_requirements};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::user_folders::UserFolders;
@@ -165,10 +165,12 @@ fn describe_platforms(platforms: &[HostPlatform]) -> String {
     )
 }
 
-fn lock_failure(error: LockError) -> CommandFailure {
+fn lock_failure(error: RequirementsLockError) -> CommandFailure {
     let problems = match error {
-        LockError::Machine(error) => vec![Problem::new(error.code(), error.to_string())],
-        LockError::Requirements(faults) => faults
+        RequirementsLockError::Machine(error) => {
+            vec![Problem::new(error.code(), error.to_string())]
+        }
+        RequirementsLockError::Requirements(faults) => faults
             .into_iter()
             .map(|fault| {
                 Problem::new(ErrorCode::PackageNotFound, fault.cause).with_help(fault.help)
