@@ -14,7 +14,8 @@ const EXCEPTIONS: [(&str, &str); 1] = [(
 
 /// The modules that export a dashboard of sdtd's own metrics for any Grafana. They depend on
 /// Grafana's file format, but not on the catalog's Grafana service.
-const GRAFANA_EXPORT: [&str; 2] = [
+const GRAFANA_EXPORT: [&str; 3] = [
+    "crates/monitor/src/lib.rs",
     "crates/monitor/src/prometheus",
     "src/cli/commands/look/dashboard.rs",
 ];

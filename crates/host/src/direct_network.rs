@@ -79,9 +79,11 @@ mod tests {
         assert!(network.dial("localhost", address.port()).await.is_ok());
         drop(listener);
         // A child that another test has just forked holds the listening socket until its exec.
-        let refusal = async { while network.dial("localhost", address.port()).await.is_ok() {} };
+        // Poll without the cache, since a reset by the closing socket would evict the address.
+        let refusal = async { while tokio::net::TcpStream::connect(address).await.is_ok() {} };
         let within = std::time::Duration::from_secs(20);
         assert!(tokio::time::timeout(within, refusal).await.is_ok());
+        assert!(network.dial("localhost", address.port()).await.is_err());
         assert_eq!(
             network.lock_addresses().get("localhost"),
             Some(&address.ip())
