@@ -38,6 +38,7 @@ fi
 say release "${ubuntu:-$release}"
 say os "${os:-$(uname -sr)}"
 while IFS=' ' read -r k v _; do [ "$k" = MemTotal: ] && say memory "$v" && break; done </proc/meminfo
+while IFS=' ' read -r k v _; do [ "$k" = KernelPageSize: ] && say page "$v" && break; done 2>/dev/null </proc/self/smaps
 cpus=0
 if IFS= read -r online 2>/dev/null </sys/devices/system/cpu/online; then # as in 0-3,6
   while [ -n "$online" ]; do

@@ -34,8 +34,12 @@ pub struct HostFacts {
     pub memory_mb: u64,
     /// The number of online CPUs.
     pub cpus: u32,
+    /// The kernel's page size in bytes.
+    pub page_size: u64,
     /// The host's clock, in seconds since 1970.
     pub time: i64,
+    /// How many seconds the host's clock is ahead of the operator's; negative if it is behind.
+    pub clock_offset: i64,
     /// The user that the script ran as.
     pub user: String,
     /// Whether systemd runs the host's services.
@@ -116,7 +120,9 @@ impl HostFacts {
             release: String::new(),
             memory_mb,
             cpus: 4,
+            page_size: 4096,
             time: 0,
+            clock_offset: 0,
             user: "root".to_owned(),
             systemd: true,
             disks: BTreeMap::new(),

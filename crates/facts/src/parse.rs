@@ -327,6 +327,7 @@ impl FactsReader {
         let memory_kb = self.required_number("memory")?;
         let time = self.required_number("time")?;
         let cpus = self.values.get("cpus").and_then(|cpus| cpus.parse().ok());
+        let page_kb = self.values.get("page").and_then(|size| size.parse().ok());
         let mut facts = HostFacts {
             hostname: self.text_value("hostname"),
             machine_id: self.text_value("machine"),
@@ -335,7 +336,9 @@ impl FactsReader {
             release: self.text_value("release"),
             memory_mb: memory_kb.unsigned_abs() / 1024,
             cpus: cpus.unwrap_or(1),
+            page_size: page_kb.unwrap_or(4) * 1024,
             time,
+            clock_offset: 0,
             user: self.text_value("user"),
             systemd: self.values.contains_key("systemd"),
             looks_up: self.values.contains_key("looks-up"),

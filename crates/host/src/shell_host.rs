@@ -16,6 +16,7 @@ use tracing::{debug, trace};
 use sdtd_facts::{FactsRequest, HostFacts, parse_facts};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::format::shell::quote;
+use sdtd_model::unix_time_seconds;
 use sdtd_plan_model::{InstanceView, Step};
 
 use super::direct_network::DirectNetwork;
@@ -30,7 +31,7 @@ use super::script_log::{ScriptLog, describe_script, describe_steps};
 use super::ssh_connection::SshConnection;
 use super::step_result::{HookResult, StepResult};
 use super::step_script::{AS_SERVICE_FUNCTIONS, HostStatePaths, steps_script};
-use super::sudo::{self, AS_ROOT_PREFIX, SudoPassword};
+use super::sudo::{AS_ROOT_PREFIX, PROBE_PREFIX, SudoPassword, wait_for_root_shell};
 
 /// The timeout for collecting facts. A small host under load has needed a quarter of this time.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -123,35 +124,25 @@ impl ShellHost {
     /// # Errors
     /// [`HostError::SudoNeedsPassword`]; [`HostError::Sudo`] if sudo refuses.
     pub async fn become_root(&mut self) -> Result<(), HostError> {
-        let (ended, user) = self.retry_if_resumed(|| self.probe_sudo()).await?;
-        if ended.code == Some(0) {
-            self.rights = PrivilegeMethod::Sudo;
-            return Ok(());
+        let shell = self.retry_if_resumed(|| self.probe_sudo()).await?;
+        self.rights = PrivilegeMethod::Sudo;
+        // Most runs collect facts next, and another sudo would take half as long as that script.
+        if let CommandChannel::Ssh(ssh) = &self.channel {
+            ssh.keep_spare_shell(shell);
         }
-
-        if sudo::asks_for_password(&ended.stderr) {
-            return Err(HostError::SudoNeedsPassword { user });
-        }
-        Err(HostError::Sudo(last_lines(&ended.stderr, 3).join("; ")))
+        Ok(())
     }
 
-    /// Returns how sudo without a password ended, and the name of the login user.
-    async fn probe_sudo(&self) -> Result<(CommandEnd, String), HostError> {
-        let log = ScriptLog::start(&self.name, "try sudo", sudo::PROBE_SCRIPT.trim_end());
-        // The last line counts, since a login may print lines of its own first.
-        let mut user = String::new();
-        let ended = self
-            .run_lines(&log, sudo::PROBE_SCRIPT, SUDO_TIMEOUT, &mut |line| {
-                line.clone_into(&mut user)
-            })
-            .await?;
-        log.ended(ended.code, &ended.stderr);
-
-        match ended.code {
-            Some(EXIT_TIMED_OUT) => Err(HostError::TimedOut(SUDO_TIMEOUT)),
-            _ if user.is_empty() => Err(self.no_response_error(&ended)),
-            _ => Ok((ended, user)),
-        }
+    /// Starts a root shell without a password. The host ends the shell after [`FACTS_TIMEOUT`].
+    async fn probe_sudo(&self) -> Result<RunningCommand, HostError> {
+        let log = ScriptLog::start(&self.name, "try sudo", "sudo -k -n");
+        let command = format!("{PROBE_PREFIX} {}", with_timeout("sh -s", FACTS_TIMEOUT));
+        let start = async { wait_for_root_shell(self.spawn_in_channel(&command).await?).await };
+        tokio::time::timeout(SUDO_TIMEOUT, start)
+            .await
+            .unwrap_or(Err(HostError::TimedOut(SUDO_TIMEOUT)))
+            .inspect(|_| log.ended(Some(0), ""))
+            .inspect_err(|error| log.broke_off(error))
     }
 
     /// Tries a password once, and runs all later commands as root with it.
@@ -194,7 +185,9 @@ impl ShellHost {
         if answer.is_empty() {
             return Err(self.no_response_error(&ended));
         }
-        Ok(parse_facts(&answer)?)
+        let mut facts = parse_facts(&answer)?;
+        facts.clock_offset = facts.time.saturating_sub_unsigned(unix_time_seconds());
+        Ok(facts)
     }
 
     /// Makes a read-only request. A connection that was resumed from an earlier run may be dead, so
@@ -560,12 +553,19 @@ impl ShellHost {
         line: &mut (dyn FnMut(&str) + Send),
     ) -> Result<CommandEnd, HostError> {
         let began = Instant::now();
+        let spare = match &self.channel {
+            CommandChannel::Ssh(ssh) => ssh.take_spare_shell(),
+            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => None,
+        };
         let RunningCommand {
             mut stdin,
             stdout,
             stderr,
             end,
-        } = self.spawn_command(&self.rights, "sh -s", within).await?;
+        } = match spare {
+            Some(shell) if within == FACTS_TIMEOUT => shell,
+            _ => self.spawn_command(&self.rights, "sh -s", within).await?,
+        };
 
         // Serve all three streams concurrently, or a full pipe would block the script.
         let write = async {
@@ -593,29 +593,30 @@ impl ShellHost {
         command: &str,
         within: Duration,
     ) -> Result<RunningCommand, HostError> {
-        let limited = format!("timeout -k 10 {} {command}", within.as_secs().max(1));
+        let limited = with_timeout(command, within);
         let command = match rights {
             PrivilegeMethod::No => limited,
             PrivilegeMethod::Sudo => format!("{AS_ROOT_PREFIX} {limited}"),
             PrivilegeMethod::Password(password) => password.wrap_command(&limited)?,
         };
 
-        let process = match &self.channel {
-            CommandChannel::Ssh(ssh) => ssh.spawn_command(&command).await?,
-            CommandChannel::Local(local) => local.spawn_command(&command)?,
-            CommandChannel::PortsOnly(_) => {
-                return Err(HostError::Lost(
-                    "this sdtd can't run commands there".to_owned(),
-                ));
-            }
-        };
-
+        let process = self.spawn_in_channel(&command).await?;
         let PrivilegeMethod::Password(password) = rights else {
             return Ok(process);
         };
         tokio::time::timeout(SUDO_TIMEOUT, password.answer_prompt(process))
             .await
             .unwrap_or(Err(HostError::TimedOut(SUDO_TIMEOUT)))
+    }
+
+    async fn spawn_in_channel(&self, command: &str) -> Result<RunningCommand, HostError> {
+        match &self.channel {
+            CommandChannel::Ssh(ssh) => ssh.spawn_command(command).await,
+            CommandChannel::Local(local) => local.spawn_command(command),
+            CommandChannel::PortsOnly(_) => Err(HostError::Lost(
+                "this sdtd can't run commands there".to_owned(),
+            )),
+        }
     }
 
     /// Classifies a command that printed no result. Only its stderr distinguishes a refusal by sudo
@@ -632,6 +633,10 @@ impl ShellHost {
         }
         HostError::Lost(format!("exit {}: {message}", ended.code.unwrap_or(-1)))
     }
+}
+
+fn with_timeout(command: &str, within: Duration) -> String {
+    format!("timeout -k 10 {} {command}", within.as_secs().max(1))
 }
 
 /// Parses `@sdtd NUMBER STATUS`, the status line of `step` in `steps.sh`.

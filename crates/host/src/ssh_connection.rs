@@ -38,6 +38,8 @@ const MIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_UNTESTED_IDLE: Duration = Duration::from_secs(30);
 /// The timeout for testing an idle connection.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a spare shell may be used after its start, since its timeout on the host is running.
+const MAX_SPARE_SHELL_AGE: Duration = Duration::from_secs(5);
 /// How long requests fail fast after a failed reconnect, before the next attempt is made.
 const RECONNECT_BACKOFF: Duration = Duration::from_secs(30);
 
@@ -131,6 +133,8 @@ pub struct SshConnection {
     claim: Option<SocketNameClaim>,
     /// Whether the connection was resumed from an earlier run, and has not been used yet.
     resumed: AtomicBool,
+    /// A shell that waits for its script, and since when.
+    spare_shell: Box<std::sync::Mutex<Option<(Instant, RunningCommand)>>>,
 }
 
 /// Counts generated configurations, so that each file has its own name.
@@ -170,7 +174,22 @@ impl SshConnection {
             directory: sockets.run.to_owned(),
             claim,
             resumed,
+            spare_shell: Box::default(),
         })
+    }
+
+    /// Keeps a running shell for [`Self::take_spare_shell`].
+    pub(super) fn keep_spare_shell(&self, shell: RunningCommand) {
+        let spare = self.spare_shell.lock();
+        *spare.unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), shell));
+    }
+
+    /// Removes the spare shell, and returns it unless it is too old. A dropped shell exits, since
+    /// its input ends.
+    pub(super) fn take_spare_shell(&self) -> Option<RunningCommand> {
+        let spare = self.spare_shell.lock();
+        let (since, shell) = spare.unwrap_or_else(PoisonError::into_inner).take()?;
+        (since.elapsed() <= MAX_SPARE_SHELL_AGE).then_some(shell)
     }
 
     /// Whether the connection was resumed from an earlier run, and so may be dead. Only the first
@@ -181,6 +200,7 @@ impl SshConnection {
 
     /// Replaces the connection with a new one, for all who share it.
     pub(super) async fn reconnect(&self) -> Result<(), HostError> {
+        drop(self.take_spare_shell());
         if let Some(claim) = &self.claim {
             claim.end_session().await;
         }
@@ -343,6 +363,7 @@ impl SshConnection {
 
     /// Closes the connection, unless it is kept for later runs.
     pub async fn close(self) {
+        drop(self.take_spare_shell());
         if self.claim.is_some() {
             return;
         }

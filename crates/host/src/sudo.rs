@@ -10,21 +10,21 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use sdtd_model::format::shell::quote;
 
 use super::host_error::{HostError, connection_lost};
-use super::running_command::RunningCommand;
+use super::running_command::{RunningCommand, last_lines, read_all};
 
 /// Runs what follows as root: by sudo, unless the login is root's own (then there may be no sudo).
 pub(super) const AS_ROOT_PREFIX: &str = r#"sh -c 'while read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status; [ "$v" = 0 ] && exec "$@"; exec sudo -n -- "$@"' sh"#;
 
-/// Prints the login user's name, and exits with 0 if [`AS_ROOT_PREFIX`] works. With `-k`, a
+/// Like [`AS_ROOT_PREFIX`], but first prints the login user's name after [`USER_MARK`]. With `-k`, a
 /// password that the user has just typed in another session does not count: it would expire during
 /// the run.
-pub(super) const PROBE_SCRIPT: &str =
-    "id -un; [ \"$(id -u)\" = 0 ] || LC_ALL=C sudo -k -n -- true </dev/null\n";
+pub(super) const PROBE_PREFIX: &str = r#"sh -c 'while read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status; [ "$v" = 0 ] && exec "$@"; echo "@sdtd-user ${USER:-$(id -un)}"; LC_ALL=C exec sudo -k -n -- "$@"' sh"#;
+const USER_MARK: &str = "@sdtd-user ";
 
 /// sudo's prompt, by which its question is recognized in any language.
 const PASSWORD_PROMPT: &str = "@sdtd-password";
@@ -152,8 +152,47 @@ impl SudoPassword {
     }
 }
 
+/// Waits until a shell that was started with [`PROBE_PREFIX`] runs as root, and returns the shell,
+/// which can still read a script.
+///
+/// # Errors
+/// [`HostError::SudoNeedsPassword`]; [`HostError::Sudo`] if sudo refuses; [`HostError::Lost`].
+pub(super) async fn wait_for_root_shell(
+    mut shell: RunningCommand,
+) -> Result<RunningCommand, HostError> {
+    // If sudo has refused already, the write fails. Its error output says why.
+    let request = format!("echo {STARTED_MARK}\n");
+    let _ = shell.stdin.write_all(request.as_bytes()).await;
+    let _ = shell.stdin.flush().await;
+
+    // A login may print output of its own first, also without a final line break.
+    let mut stdout = BufReader::new(shell.stdout);
+    let mut preamble = (&mut stdout).take(MAX_PREAMBLE_BYTES as u64).split(b'\n');
+    let mut user = None;
+    while let Some(line) = preamble.next_segment().await.map_err(connection_lost)? {
+        let line = String::from_utf8_lossy(&line);
+        if line.ends_with(STARTED_MARK) {
+            shell.stdout = Box::pin(stdout);
+            return Ok(shell);
+        }
+        if let Some((_, name)) = line.rsplit_once(USER_MARK) {
+            user = Some(name.to_owned());
+        }
+    }
+
+    drop((shell.stdin, stdout));
+    let stderr = read_all(shell.stderr).await.map_err(connection_lost)?;
+    let code = shell.end.await?;
+    let message = last_lines(&stderr, 3).join("; ");
+    Err(match user {
+        Some(user) if asks_for_password(&stderr) => HostError::SudoNeedsPassword { user },
+        Some(_) => HostError::Sudo(message),
+        None => HostError::Lost(format!("exit {}: {message}", code.unwrap_or(-1))),
+    })
+}
+
 /// Whether the error output of `sudo -n`, in English, says that it needs a password.
-pub(super) fn asks_for_password(stderr: &str) -> bool {
+fn asks_for_password(stderr: &str) -> bool {
     // The messages of sudo, of sudo-rs, and of sudo-rs with `pam_faillock`.
     [
         "password is required",
@@ -210,6 +249,30 @@ mod tests {
             let output = run_script(&ShellTest::new(&["sh"]), sudo, &password).await;
             assert_eq!(output.unwrap(), "from here\nrest\n");
         }
+    }
+
+    async fn start_root_shell(login: &str) -> Result<RunningCommand, HostError> {
+        wait_for_root_shell(LocalMachine.spawn_command(login)?).await
+    }
+
+    #[tokio::test]
+    async fn the_probes_shell_runs_the_next_script() {
+        let login = "printf 'a greeting'; echo @sdtd-user pi; printf more; exec sh -s";
+        let mut shell = start_root_shell(login).await.unwrap();
+        shell.stdin.write_all(b"echo facts\n").await.unwrap();
+        drop(shell.stdin);
+        assert_eq!(read_all(shell.stdout).await.unwrap(), "facts\n");
+    }
+
+    #[tokio::test]
+    async fn a_failed_probe_tells_a_password_from_a_denial_and_a_lost_login() {
+        let error_of = async |login| start_root_shell(login).await.err().unwrap();
+        let asking = "printf hi; echo @sdtd-user pw; echo 'sudo: a password is required' >&2";
+        let error = error_of(asking).await;
+        assert!(matches!(error, HostError::SudoNeedsPassword { user } if user == "pw"));
+        let error = error_of("echo @sdtd-user pi; echo 'sh: sudo: not found' >&2").await;
+        assert!(matches!(error, HostError::Sudo(message) if message == "sh: sudo: not found"));
+        assert!(error_of("exit 255").await.is_out_of_reach());
     }
 
     #[tokio::test]

@@ -21,6 +21,7 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
         let mut stable = facts.clone();
         stable.files.retain(|path, _| !checked.contains(path));
         stable.time = 0;
+        stable.clock_offset = 0;
         stable.disks.clear();
         stable.listening.clear();
         stable.addresses.clear();
