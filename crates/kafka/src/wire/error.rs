@@ -270,6 +270,9 @@ pub fn explain_code(code: ResponseError) -> Option<&'static str> {
         E::ClusterAuthorizationFailed => {
             "this user may not do that: check its `write` under `users:`"
         }
+        E::InvalidTimestamp => {
+            "the message's time is too far from the broker's clock; `sdtd check` compares the clocks"
+        }
         E::UnsupportedVersion => "the broker is too old or too new for this request",
         E::TopicAlreadyExists => "a topic of this name exists already",
         E::InvalidPartitions => "the number of partitions can only grow",

@@ -6,6 +6,7 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
+use sdtd_model::units::format_rough_duration;
 
 use crate::render::context::RenderContext;
 
@@ -16,6 +17,9 @@ const FAILING_SKEW: u64 = 60;
 /// The clock skew in seconds above which the check warns. Hosts respond at different moments, so a
 /// few seconds are noise.
 const WARNING_SKEW: u64 = 10;
+/// The offset from the operator's clock, in seconds, above which the check warns. Boards without a
+/// battery or a time server agree with each other, and are all wrong.
+const WARNING_OFFSET: u64 = 10 * 60;
 
 /// Compares the hosts that sdtd reaches over SSH. Local hosts are all the same machine.
 pub(super) fn cluster_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
@@ -49,11 +53,24 @@ fn clock_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
             HostCheck::pass("clock", name, found).fail(ErrorCode::ClockSkewed, help)
         } else if skew.unsigned_abs() > WARNING_SKEW {
             HostCheck::pass("clock", name, found).warn(ErrorCode::ClockSkewed, help)
+        } else if facts.clock_offset.unsigned_abs() > WARNING_OFFSET {
+            wrong_clock_warning(name, facts.clock_offset)
         } else {
             HostCheck::pass("clock", name, "same as the other hosts'")
         });
     }
     checks
+}
+
+fn wrong_clock_warning(host: &HostName, offset: i64) -> HostCheck {
+    let amount = format_rough_duration(offset.unsigned_abs());
+    let direction = if offset < 0 { "behind" } else { "ahead of" };
+    let found = format!(
+        "its clock is {amount} {direction} this machine's, so services may refuse new data or delete it early"
+    );
+    let help = "run `timedatectl set-ntp true` on the machine whose clock is wrong; without a time \
+                server, `sudo date --set 'YYYY-MM-DD HH:MM'`";
+    HostCheck::pass("clock", host, found).warn(ErrorCode::ClockSkewed, help)
 }
 
 /// Warns of hosts with the same host name or machine ID, as copies of one system image have.
@@ -81,4 +98,27 @@ fn copied_image_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
         }
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_model::id::CpuArchitecture;
+
+    use super::*;
+    use crate::check::CheckVerdict;
+
+    #[test]
+    fn hosts_that_agree_on_a_wrong_time_are_warned_of() {
+        let check_offset = |clock_offset| {
+            let facts = HostFacts {
+                clock_offset,
+                ..HostFacts::bare("pi1", CpuArchitecture::Aarch64, 1024)
+            };
+            clock_checks(&[(&"pi1".parse().unwrap(), &facts)]).remove(0)
+        };
+        assert_eq!(check_offset(-30).verdict, CheckVerdict::Pass);
+        let check = check_offset(-3 * 86_400);
+        assert_eq!(check.verdict, CheckVerdict::Warn);
+        assert!(check.found.contains("3 days behind"), "{}", check.found);
+    }
 }
