@@ -373,7 +373,7 @@ error_codes! {
         remedy: "Stop that program, or give the service another port below `ports:`.",
     }
     ClockSkewed "SDTD-CHECK-04" {
-        title: "The clocks of the hosts differ",
+        title: "The clock of a host is wrong",
         cause: "A host does not take its time from the network. Time-outs and expiry dates are wrong then.",
         remedy: "Run `timedatectl set-ntp true` on the host.",
     }
@@ -652,9 +652,9 @@ error_codes! {
         remedy: "Fetch the file again from its original place.",
     }
     WrongArchitecture "SDTD-PACKAGE-03" {
-        title: "A package is for another architecture",
-        cause: "The file was built for another kind of processor than the hosts have.",
-        remedy: "Use a package for the architecture of the hosts.",
+        title: "A package does not fit a host's processor",
+        cause: "A program or library in it was built for another kind of processor (architecture), or for smaller memory pages than the host's kernel uses. A Raspberry Pi 5 has pages of 16 KiB.",
+        remedy: "Use a package or a version that fits the hosts. A Raspberry Pi 5 gets pages of 4 KiB with `kernel=kernel8.img` in `/boot/firmware/config.txt`.",
     }
     PackageDamaged "SDTD-PACKAGE-04" {
         title: "A package file or bundle can't be read",

@@ -13,7 +13,8 @@
 //! `download` for upstream's archives, and the operator's own tools for the rest (`maven`, `pip`,
 //! `wheels`, `go_program`, `jlink`), since they know the mirrors and proxies. Locally built
 //! packages are packed reproducibly by `archive_writer`. `apt` is separate: it fetches a
-//! distribution's packages for a host that can't reach its mirrors.
+//! distribution's packages for a host that can't reach its mirrors. `native_code` lists a
+//! package's compiled files, which must fit the hosts.
 //!
 //! Nothing here connects to the cluster's hosts, and nothing prints: callers get
 //! [`PackageProgress`]. See `docs/concepts/packages.md`.
@@ -38,6 +39,7 @@ mod jdk;
 mod jlink;
 mod local_tools;
 mod maven;
+mod native_code;
 mod obstacle;
 mod package_cache;
 mod pip;
@@ -59,6 +61,7 @@ pub use file_checksums::file_checksums;
 pub use jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
 pub use jar_roots::JarRoots;
 pub use local_tools::LocalTool;
+pub use native_code::{MIN_PAGE_SIZE, NativeFile};
 pub use obstacle::PackageObstacle;
 pub use package_cache::PackageCache;
 pub use request::{

@@ -24,6 +24,7 @@ mod job_capacity;
 mod marked_blocks;
 pub(crate) mod memory_budget;
 mod name_resolution;
+mod native_code;
 mod operator_access;
 mod outside_access;
 pub(crate) mod placement_conflicts;
@@ -42,6 +43,7 @@ pub use foreign_things::OWNERSHIP_CHECK;
 pub use job_capacity::JOBS_CHECK;
 pub(crate) use job_capacity::job_capacity_checks;
 pub use marked_blocks::damaged_block_checks;
+pub use native_code::{PackageContent, native_code_checks};
 pub use operator_access::operator_access_check;
 pub use system::{SUDO_CHECK, sudo_password_check};
 

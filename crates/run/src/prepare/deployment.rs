@@ -30,6 +30,7 @@ use super::dynamic_drift::find_dynamic_drift;
 use super::few_replicas::few_replicas_notes;
 use super::foreign_things::refuse_foreign_things;
 use super::host_replacement::{check_may_replace, forget_replaced_hosts};
+use super::native_code::check_native_code;
 use super::package_search::{FoundPackage, PackagePolicy, find_added_packages, find_packages};
 use super::package_verification::verify_packages;
 use super::planner::RequestPlanner;
@@ -145,6 +146,7 @@ async fn plan_deployment(
         ..planner.input()
     };
     let mut plan = sdtd_plan::plan(input)?;
+    let foreign_code = check_native_code(session, input, &plan, &files).await?;
 
     plan.left.extend(unlisted_logins);
     let warnings = &mut plan.warnings;
@@ -152,6 +154,7 @@ async fn plan_deployment(
     warnings.extend(accepted_losses);
     warnings.extend(few_replicas.iter().cloned());
     warnings.extend(missing_tools);
+    warnings.extend(foreign_code);
     // Without a download it is not known whether a source has the cluster's package.
     if package_policy == PackagePolicy::Fetch {
         warnings.extend(different_package_warnings(input, &placement));
@@ -211,7 +214,15 @@ async fn offer_packages(
 
     let observed = planner.observed;
     let added = added_package_requests(&observed.cluster, placement, &observed.facts);
-    find_added_packages(session, added, package_policy, &mut offers, &mut files).await?;
+    find_added_packages(
+        session,
+        observed,
+        added,
+        package_policy,
+        &mut offers,
+        &mut files,
+    )
+    .await?;
     Ok((offers, files))
 }
 

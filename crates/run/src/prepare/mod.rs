@@ -4,7 +4,7 @@
 //!
 //! - the facts of the hosts ([`crate::observe`]),
 //! - whether the hosts can reach each other and get their packages (`connections`, `preflight`),
-//! - the packages themselves (`package_search`),
+//! - the packages themselves (`package_search`), and whether they fit the hosts (`native_code`),
 //! - and what only running services know: topics, settings, replicas, votes and logins.
 //!
 //! `deployment` does all that in order. The other requests need only facts, and are planned in this
@@ -22,6 +22,7 @@ mod few_replicas;
 mod foreign_things;
 mod host_replacement;
 mod local_tools;
+mod native_code;
 mod operator_access;
 mod outage;
 mod package_search;

@@ -7,9 +7,13 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tracing::debug;
 
+use sdtd_facts::HostFacts;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::EventSink;
-use sdtd_packages::{PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest};
+use sdtd_packages::{
+    MIN_PAGE_SIZE, PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest,
+    PackageSource,
+};
 use sdtd_plan::{
     AddedPackageRequests, AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers,
     PlanInput, apt_packages, hashes_in_use, package_request, remove_incomplete_sources,
@@ -24,8 +28,27 @@ use crate::session::Session;
 pub enum PackagePolicy {
     /// They are downloaded or built, unless this machine has them.
     Fetch,
+    /// Wheels for hosts with large pages are fetched, since only their content shows whether they
+    /// run there. Other packages are only named.
+    FetchWheelsToCheck,
     /// Missing packages are only named in the plan, not fetched.
     OnlyName,
+}
+
+impl PackagePolicy {
+    fn fetches(self, request: &PackageRequest, observed: &Observed) -> bool {
+        let is_wheels = |source| matches!(source, &PackageSource::Wheels(_));
+        let has_large_pages =
+            |host: &HostFacts| host.arch == request.arch && host.page_size > MIN_PAGE_SIZE;
+        match self {
+            Self::Fetch => true,
+            Self::FetchWheelsToCheck => {
+                request.sources.iter().any(is_wheels)
+                    && observed.facts.values().any(has_large_pages)
+            }
+            Self::OnlyName => false,
+        }
+    }
 }
 
 /// A file on this machine, or the names of apt packages that hosts install themselves.
@@ -133,7 +156,7 @@ pub(super) async fn open_user_packages(
         .map_err(|error| package_problem(&error))
 }
 
-fn package_problem(error: &PackageError) -> Problem {
+pub(super) fn package_problem(error: &PackageError) -> Problem {
     Problem::new(error.code(), error.to_string()).with_optional_help(error.help())
 }
 
@@ -175,8 +198,8 @@ fn to_package_file(archive: &PackageArchive) -> PackageFile {
     }
 }
 
-/// Finds these packages concurrently. Those that this machine lacks are fetched, or left out under
-/// [`PackagePolicy::OnlyName`].
+/// Finds these packages concurrently. Those that this machine lacks are fetched or left out, as
+/// `package_policy` says.
 pub(super) async fn find_packages(
     session: &Session,
     observed: &Observed,
@@ -196,8 +219,9 @@ pub(super) async fn find_packages(
 
         let package_cache = Arc::clone(&session.config.package_cache);
         let events = session.events.clone();
+        let fetches = package_policy.fetches(&request, observed);
         tasks.spawn(async move {
-            let fetch = (package_policy == PackagePolicy::Fetch).then_some(&events);
+            let fetch = fetches.then_some(&events);
             let found = find_package(&package_cache, &request, apt_packages, fetch).await?;
             Ok(found.map(|found| (key, found)))
         });
@@ -226,9 +250,10 @@ pub(super) fn request_for_key(
 }
 
 /// Builds the packages that the inventory adds to services and that hosts lack, and adds the
-/// archives to `packages` and `files`. Only [`PackagePolicy::Fetch`] downloads libraries.
+/// archives to `packages` and `files`. `package_policy` says which libraries are downloaded.
 pub(super) async fn find_added_packages(
     session: &Session,
+    observed: &Observed,
     requests: AddedPackageRequests,
     package_policy: PackagePolicy,
     packages: &mut PackageOffers,
@@ -250,13 +275,11 @@ pub(super) async fn find_added_packages(
         opened.map_err(failed)?;
     }
     for (key, request) in requests.libraries {
-        let archive = match package_policy {
-            PackagePolicy::OnlyName => package_cache.find_cached(&request),
-            PackagePolicy::Fetch => {
-                let fetch =
-                    fetch_package(package_cache, &request, key.0.to_string(), &session.events);
-                Some(fetch.await.map_err(failed)?)
-            }
+        let archive = if package_policy.fetches(&request, observed) {
+            let fetch = fetch_package(package_cache, &request, key.0.to_string(), &session.events);
+            Some(fetch.await.map_err(failed)?)
+        } else {
+            package_cache.find_cached(&request)
         };
         archives.extend(archive.map(|archive| (key, archive)));
     }

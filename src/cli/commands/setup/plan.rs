@@ -149,7 +149,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
     let request = args.loss.add_to(request);
     let package_policy = match args.out {
         Some(_) => PackagePolicy::Fetch,
-        None => PackagePolicy::OnlyName,
+        None => PackagePolicy::FetchWheelsToCheck,
     };
     let planned = match prepare_plan(&run.session, &request, package_policy).await {
         Ok(planned) => planned,
