@@ -25,7 +25,7 @@ use crate::verify::repair_advice;
 pub(super) const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(150);
 /// The first pause between two attempts to connect to a port, which cost next to nothing.
 const MIN_TCP_PROBE_INTERVAL: Duration = Duration::from_millis(50);
-/// The longest pause between two probes.
+/// The longest pause between two probes, unless the probes themselves are slow.
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two probes is the time waited so far, divided by this.
 const BACKOFF_DIVISOR: u32 = 20;
@@ -36,9 +36,14 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// A killed broker's old registration remains for one session timeout. The restarted broker exits
 /// because of it, and the next restart succeeds.
 const DEAD_AFTER: Duration = Duration::from_secs(25);
-/// The pause between two polls of a unit's state. Each poll starts a shell on the host, while a
-/// starting service needs the CPU.
-const UNIT_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The shortest pause between two polls of a unit's state. Each poll starts a shell on the host,
+/// while a starting service needs the CPU.
+const MIN_UNIT_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest pause between two polls of a unit's state, which delays the report of a crash.
+const MAX_UNIT_POLL_INTERVAL: Duration = Duration::from_secs(45);
+/// On a slow host, a pause may be this many times as long as the probe or poll before it. Otherwise
+/// they would run back to back, and starve the service that they wait for.
+const PAUSE_PER_REQUEST_TIME: u32 = 10;
 /// How long a hook must keep reporting `Broken` before the wait fails. Right after a start, the
 /// hook may still see stale state.
 const BROKEN_AFTER: Duration = Duration::from_secs(20);
@@ -229,7 +234,9 @@ impl Executor {
         let began = Instant::now();
         let mut broken_since = None;
         loop {
+            let asked = Instant::now();
             let answer = ask().await;
+            let probe_time = asked.elapsed();
             log.note(&answer);
             broken_since = matches!(answer, ProbeAnswer::Broken(_))
                 .then(|| broken_since.unwrap_or_else(Instant::now));
@@ -269,7 +276,7 @@ impl Executor {
                 return Err(problem);
             }
 
-            tokio::time::sleep(pause_between_probes(began.elapsed(), pause)).await;
+            tokio::time::sleep(pause_between_probes(began.elapsed(), pause, probe_time)).await;
         }
     }
 
@@ -296,14 +303,15 @@ impl Executor {
         unit_watch: &mut FailingUnitWatch,
         member: &InstanceView,
     ) -> bool {
-        unit_watch.last_poll = Some(Instant::now());
-        let Some(unit) = self.fetch_unit_state(member).await else {
+        let began = Instant::now();
+        let unit = self.fetch_unit_state(member).await;
+        unit_watch.schedule_next_poll(began.elapsed());
+        let Some(unit) = unit else {
             return false;
         };
 
-        let failing = !unit.active || unit.is_crash_looping();
         let since = *unit_watch.failing_since.get_or_insert_with(Instant::now);
-        if !failing {
+        if !is_failing(&unit) {
             unit_watch.failing_since = None;
             return false;
         }
@@ -398,8 +406,16 @@ impl Executor {
     }
 }
 
-fn pause_between_probes(waited: Duration, shortest: Duration) -> Duration {
-    (waited / BACKOFF_DIVISOR).clamp(shortest, MAX_PROBE_INTERVAL)
+/// A unit that is activating for the first time has not crashed: it runs its `before_start` command,
+/// which may take minutes on a slow host.
+fn is_failing(unit: &UnitFact) -> bool {
+    let is_first_start = unit.state == STATE_ACTIVATING && unit.restarts == 0;
+    !unit.active || (unit.is_crash_looping() && !is_first_start)
+}
+
+fn pause_between_probes(waited: Duration, shortest: Duration, probe_time: Duration) -> Duration {
+    let longest = MAX_PROBE_INTERVAL.max(probe_time * PAUSE_PER_REQUEST_TIME);
+    (waited / BACKOFF_DIVISOR).clamp(shortest, longest)
 }
 
 /// Writes the result of a repeated probe to the debug log whenever it changes.
@@ -448,7 +464,7 @@ impl WaitDeadline {
     }
 
     pub(super) fn next_pause(&self, shortest: Duration) -> Duration {
-        pause_between_probes(self.elapsed(), shortest)
+        pause_between_probes(self.elapsed(), shortest, Duration::ZERO)
     }
 
     pub(super) fn is_expired(&self) -> bool {
@@ -480,16 +496,64 @@ impl ReadinessWait {
     }
 }
 
-/// Remembers since when an instance's unit has been failing, and when it was last polled.
+/// Remembers since when an instance's unit has been failing, and when to poll it next.
 #[derive(Default)]
 struct FailingUnitWatch {
-    last_poll: Option<Instant>,
+    next_poll: Option<Instant>,
     failing_since: Option<Instant>,
 }
 
 impl FailingUnitWatch {
     /// The first poll is delayed by one interval, so an instance that starts quickly needs no poll.
     fn is_due(&mut self) -> bool {
-        self.last_poll.get_or_insert_with(Instant::now).elapsed() >= UNIT_POLL_INTERVAL
+        let now = Instant::now();
+        now >= *self.next_poll.get_or_insert(now + MIN_UNIT_POLL_INTERVAL)
+    }
+
+    fn schedule_next_poll(&mut self, poll_time: Duration) {
+        let pause = poll_time * PAUSE_PER_REQUEST_TIME;
+        let pause = pause.clamp(MIN_UNIT_POLL_INTERVAL, MAX_UNIT_POLL_INTERVAL);
+        self.next_poll = Some(Instant::now() + pause);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_first_start_is_no_crash() {
+        let activating = |restarts| UnitFact {
+            active: true,
+            state: STATE_ACTIVATING.to_owned(),
+            restarts,
+            ..UnitFact::default()
+        };
+        assert!(!is_failing(&activating(0)));
+        assert!(is_failing(&activating(1)));
+        assert!(is_failing(&UnitFact::default()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_unit_polls_are_spaced_out() {
+        for (poll_ms, pause_seconds) in [(100, 5), (3000, 30), (60_000, 45)] {
+            let mut watch = FailingUnitWatch::default();
+            watch.schedule_next_poll(Duration::from_millis(poll_ms));
+            tokio::time::advance(Duration::from_secs(pause_seconds - 1)).await;
+            assert!(!watch.is_due(), "{poll_ms}");
+            tokio::time::advance(Duration::from_secs(1)).await;
+            assert!(watch.is_due(), "{poll_ms}");
+        }
+    }
+
+    #[test]
+    fn slow_probes_are_spaced_out_only_in_a_long_wait() {
+        let seconds = Duration::from_secs;
+        let pause = |waited, probe_time| {
+            pause_between_probes(seconds(waited), MIN_PROBE_INTERVAL, seconds(probe_time))
+        };
+        assert_eq!(pause(200, 0), MAX_PROBE_INTERVAL);
+        assert_eq!(pause(200, 3), seconds(10));
+        assert_eq!(pause(3, 3), MIN_PROBE_INTERVAL);
     }
 }
