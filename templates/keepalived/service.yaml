@@ -13,7 +13,7 @@ package:
     - distribution: { packages: [keepalived], home: /usr/share/doc/keepalived, units: [keepalived.service] }
 settings:
   address: { type: text, help: "the floating IP address with its prefix length, such as `10.0.0.100/24`; no other machine may use it", default: "" }
-  interface: { type: text, help: the network interface for the address on all hosts; that of the default route if not given, default: "" }
+  interface: { type: text, help: "the network interface for the address on all hosts; if not given, that of the default route, or else of the address's network", default: "" }
   router: { type: integer, help: "the virtual router id, from 1 to 255; it must be unique in the network", default: 51 }
 floating_address: address
 refuses:
