@@ -39,6 +39,14 @@ use crate::report::SecretMask;
 const PLAN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of recent runs whose logs are included.
 const MAX_RUN_LOGS: usize = 5;
+/// Describes the hardware and the kernel of a host, which no plan needs and the facts therefore lack.
+const SYSTEM_SCRIPT: &str = r#"exec 2>/dev/null
+echo "model: $(tr -d '\0' </proc/device-tree/model)"
+echo "kernel: $(uname -srm)"
+echo "cgroup controllers: $(cat /sys/fs/cgroup/cgroup.controllers)"
+echo "clock synchronized: $(timedatectl show --value -p NTPSynchronized)"
+lsblk --nodeps --exclude 7 --output NAME,SIZE,TRAN,MODEL"#;
+const SYSTEM_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a support bundle needs besides the session.
 #[derive(Clone, Copy)]
@@ -110,6 +118,7 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
 
     let view = session.cluster_view(&observed);
     add_hosts(&mut bundle, &view, &observed.facts);
+    add_systems(&mut bundle, session, &observed.facts).await;
     add_rendered_files(&mut bundle, &view, &rendered);
     add_logs(&mut bundle, session, &observed, &view, known.lines).await;
     add_plan(&mut bundle, session, &mut missed).await;
@@ -176,6 +185,25 @@ fn add_hosts(bundle: &mut SupportBundle, view: &ClusterView, facts: &Facts) {
             let path = path_inside_root(view, host, path);
             bundle.add_text(&format!("hosts/{host}/files/{path}"), &file.text);
         }
+    }
+}
+
+async fn add_systems(bundle: &mut SupportBundle, session: &Session, facts: &Facts) {
+    let hosts = session.fleet.hosts();
+    let descriptions = facts.keys().filter_map(|host| {
+        let remote = hosts.get(host)?;
+        Some(async move {
+            let mut text = String::new();
+            let mut add_line = |line: &str| _ = writeln!(text, "{line}");
+            let result = remote.run_script(SYSTEM_SCRIPT, SYSTEM_TIMEOUT, &mut add_line);
+            if let Err(error) = result.await {
+                let _ = writeln!(text, "{error}");
+            }
+            (host, text)
+        })
+    });
+    for (host, text) in join_all(descriptions).await {
+        bundle.add_text(&format!("hosts/{host}/system.txt"), &text);
     }
 }
 
@@ -295,7 +323,10 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
         ("check.*", "what `sdtd check` found"),
         ("plan.*", "what `sdtd deploy` would do"),
         ("status.json", "the state of each instance"),
-        ("hosts/", "the facts of each host, and its present files"),
+        (
+            "hosts/",
+            "the system and the facts of each host, and its present files",
+        ),
         (
             "instances/",
             "the expected files of each instance, and the end of its log",

@@ -172,6 +172,7 @@ fn the_bundle_has_all_diagnostics_and_no_secret() {
         ("check.json", vec!["\"verdict\""]),
         ("status.json", vec!["kafka.broker@n3"]),
         ("hosts/n2/facts.json", vec!["\"memory_mb\""]),
+        ("hosts/n2/system.txt", vec!["kernel: Linux"]),
         (
             "hosts/n1/files/etc/kafka/server.properties",
             vec!["num.partitions=6"],
