@@ -160,3 +160,62 @@ fn a_missing_program_is_reported() {
         "{advice}"
     );
 }
+
+/// Lists four tests, and runs the selected ones as the harness prints them. The file `failing`
+/// names a test that fails.
+const FAKE_TEST_SCRIPT: &str = r#"#!/bin/sh
+case $1 in
+  --list) printf '%s\n' 'default  cli::a' 'default  scenarios::b::c' 'lab      lab::d' 'full     long::lab::e' ;;
+  --full)
+    shift
+    for name; do
+      echo "$name $SDTD_LAB_SLACK" >>../executed
+      if grep -qsx "$name" ../failing; then echo "test $name ... FAILED"; else echo "test $name   ... ok"; fi
+    done ;;
+esac"#;
+
+#[test]
+fn release_run_resumes_and_marks_repeated_tests() {
+    let test = ShellTest::new(&["bash"]);
+    let read = |path| std::fs::read_to_string(project_path(path)).unwrap();
+    test.write("clone/scripts/release-run", &read("scripts/release-run"));
+    let need = read("scripts/need.sh") + "is_root() { true; }\n";
+    test.write("clone/scripts/need.sh", &need);
+    test.write("clone/scripts/release", "#!/bin/sh");
+    test.write("clone/test", FAKE_TEST_SCRIPT);
+    let commit = |subject: &str| {
+        test.write("clone/src/main.rs", subject);
+        let git = "git -c user.name=a -c user.email=a@localhost -c commit.gpgsign=false";
+        let script = format!(
+            "cd clone; mkdir -p docs/reference; chmod +x test scripts/*; git init -q; git add src
+            {git} commit -qm {subject}; git rev-parse --short=8 HEAD"
+        );
+        test.run(&script).stdout.trim().to_owned()
+    };
+    let run = |arguments: &str| {
+        test.write("executed", "");
+        let output = test.run(&format!("bash clone/scripts/release-run {arguments}"));
+        (output.is_success(), test.read("executed"))
+    };
+
+    let first = commit("Begin");
+    test.write("failing", "long::lab::e");
+    assert_eq!(run("lab::"), (false, "lab::d 1\nlong::lab::e 1\n".into()));
+    test.write("clone/src/main.rs", "an uncommitted fix");
+    assert_eq!(run(""), (false, String::new()));
+
+    let second = commit("Fix");
+    test.write("failing", "");
+    let rest = "long::lab::e 1\nscenarios::b:: 1\n";
+    assert_eq!(run(""), (true, rest.into()));
+    let table = test.read("clone/docs/reference/release-run.md");
+    for text in [
+        "**5 of 5 parts have passed**",
+        &format!("| {first} | Begin | 1 |\n| {second} | Fix | 4 |"),
+        "| `lab::d` | passed | ",
+        "| `long::lab::e` | passed, when repeated | ",
+    ] {
+        assert!(table.contains(text), "{text} in\n{table}");
+    }
+    assert_eq!(run("--again lab::d"), (true, "lab::d 1\n".into()));
+}
