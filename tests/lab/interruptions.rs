@@ -14,15 +14,9 @@ use crate::support::random::seeded_rng;
 const FIRST_DEPLOY_MS: (u64, u64) = (300, 26_000);
 const ROLL_MS: (u64, u64) = (300, 45_000);
 
-/// Returns how many runs are killed: `default`, or `exhaustive` with `./test --full`.
-fn count_kills(default: u64, exhaustive: u64) -> u64 {
-    let full = is_exhaustive();
-    if full { exhaustive } else { default }
-}
-
 /// First deploys get SIGKILL at random times.
 pub fn a_first_deploy_continues_after_kills(lab: &mut Lab) {
-    let kills = count_kills(3, 30);
+    let kills = if is_exhaustive() { 30 } else { 3 };
     let mut rng = seeded_rng();
     for n in 0..kills {
         // Cover each third of a first deploy, whatever the random numbers are.
@@ -38,26 +32,23 @@ pub fn a_first_deploy_continues_after_kills(lab: &mut Lab) {
     lab.mark_intact(DEFAULT_CLUSTER);
 }
 
-/// sdtd gets SIGKILL while it restarts the brokers of a live cluster.
-pub fn a_roll_continues_after_kills(lab: &mut Lab) {
+/// sdtd gets SIGKILL while it restarts the brokers of a live cluster. `killed_runs` repeats such
+/// kills under load.
+pub fn a_roll_continues_after_a_kill(lab: &mut Lab) {
     let cli = Cli::new();
     lab.use_default_cluster(&cli);
     lab.mark_changed();
-    let mut rng = seeded_rng();
-    for n in 0..count_kills(1, 20) {
-        let requests = 401 - u32::from(n % 2 == 1);
-        let changed = Inventory {
-            requests,
-            ..Inventory::new()
-        };
-        let inventory = cli.write_inventory(&changed.text());
-        kill_deploy_after(&cli, &inventory, rng.u64(ROLL_MS.0..ROLL_MS.1));
-        assert_next_deploy_converges(&cli, &inventory);
-        for host in HOSTS {
-            let script =
-                format!("grep -qx queued.max.requests={requests} /etc/kafka/server.properties");
-            lab.on(host, &script);
-        }
+
+    let changed = Inventory {
+        requests: 401,
+        ..Inventory::new()
+    };
+    let inventory = cli.write_inventory(&changed.text());
+    kill_deploy_after(&cli, &inventory, seeded_rng().u64(ROLL_MS.0..ROLL_MS.1));
+    assert_next_deploy_converges(&cli, &inventory);
+    for host in HOSTS {
+        let script = "grep -qx queued.max.requests=401 /etc/kafka/server.properties";
+        lab.on(host, script);
     }
 }
 

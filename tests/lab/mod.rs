@@ -6,6 +6,7 @@ mod another_network;
 mod apps;
 mod architectures;
 mod bench;
+mod board;
 mod cassandra;
 mod class_archive;
 mod clients;
@@ -141,8 +142,6 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: service_guide::the_service_of_the_guide_is_deployed_and_changed,
     Long: security::phases::security_is_switched_with_zookeeper,
     Long: security::phases::security_is_switched_on_kraft_3,
-    Long: security::phases::security_is_switched_on_combined_kraft_3,
-    Long: security::phases::security_is_switched_on_kraft_4,
     Long: security::phases::security_is_switched_on_combined_kraft_4,
     Lab: security::closed::only_authenticated_users_connect_and_no_secret_leaks,
     Long: security::closed::commands_work_and_a_password_is_rotated_under_load,
@@ -171,7 +170,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: interruptions::an_upload_resumes_after_a_cut_link,
     Long: interruptions::ctrl_c_finishes_the_current_step,
     Long: interruptions::a_first_deploy_continues_after_kills,
-    Long: interruptions::a_roll_continues_after_kills,
+    Long: interruptions::a_roll_continues_after_a_kill,
     Lab: power_cuts::runs::a_first_deploy_resumes_after_all_hosts_lose_power,
     Lab: power_cuts::runs::zookeeper_forms_its_ensemble_after_a_power_cut_at_first_start,
     Long: power_cuts::runs::first_deploys_continue_after_cuts_at_random_moments,
@@ -209,6 +208,15 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: own_work::faults::clients_go_on_through_connect_while_hosts_die,
     Long: weather::the_weather_example_survives_dead_hosts_and_a_restore,
     Long: architectures::arm64_and_armhf_hosts_are_deployed_rolled_and_scaled,
+    Long: board::kafka_and_postgresql_survive_a_reboot_and_a_power_cut,
+    Long: board::pyspark_runs_a_job_with_pandas,
+    Long: board::native_code_that_crashes_there_is_refused,
+    Long: board::connect_influxdb_and_telegraf_are_verified,
+    Long: board::apps_haproxy_keepalived_and_jupyter_are_verified,
+    Long: board::cassandra_is_verified,
+    Long: board::zookeeper_hdfs_and_hbase_are_verified,
+    Long: board::flink_and_zeppelin_are_verified,
+    Long: board::airflow_is_verified,
     Long: releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,
     Long: strangers::all_services::engines_reject_unauthenticated_and_cross_origin_requests,
     Long: strangers::all_services::stores_are_firewalled_and_require_authentication,

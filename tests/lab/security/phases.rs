@@ -1,5 +1,8 @@
 //! Security is switched on and off again while a program writes and reads, and sdtd is killed in
 //! each phase.
+//!
+//! The listeners differ with the layout of the controllers, and not with Kafka's version. So each
+//! layout and each release line is tested once, and not each combination.
 
 use crate::support::lab::{HOSTS, Lab};
 
@@ -21,22 +24,6 @@ pub fn security_is_switched_on_kraft_3(lab: &mut Lab) {
     switch_on_and_off(
         lab,
         "{ kafka: { version: 3.9.1, mode: kraft, controllers: 3, brokers: 3 } }",
-    )
-}
-
-/// Kafka 3.9 with brokers that are controllers too.
-pub fn security_is_switched_on_combined_kraft_3(lab: &mut Lab) {
-    switch_on_and_off(
-        lab,
-        "{ kafka: { version: 3.9.1, mode: kraft, combined: true, brokers: 3 } }",
-    )
-}
-
-/// Kafka 4 with dedicated controllers.
-pub fn security_is_switched_on_kraft_4(lab: &mut Lab) {
-    switch_on_and_off(
-        lab,
-        "{ kafka: { version: 4.1.1, controllers: 3, brokers: 3 } }",
     )
 }
 
