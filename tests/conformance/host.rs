@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use sdtd_host::{
-    CommandChannel, HookResult, HostStatePaths, LocalMachine, PrivilegeMethod, RemoteHost,
-    ShellHost, SocketPaths, SshConnection, SshOptions,
+    CommandChannel, HookResult, HostStatePaths, LocalMachine, RemoteHost, ShellHost, SocketPaths,
+    SshConnection, SshOptions,
 };
 use sdtd_model::id::HostName;
 use sdtd_testkit::fake_host::{FakeCluster, FakeHost, FakeHostState};
@@ -54,11 +54,8 @@ impl Host {
 
     pub fn local() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let remote = RemoteHost::Shell(ShellHost {
-            name: "local".to_owned(),
-            channel: CommandChannel::Local(LocalMachine),
-            rights: PrivilegeMethod::No,
-        });
+        let remote =
+            RemoteHost::Shell(ShellHost::new("local", CommandChannel::Local(LocalMachine)));
         let root = folder.path().join("root").display().to_string();
         Self {
             kind: "local",
@@ -83,11 +80,10 @@ impl Host {
         };
         let ssh = SshConnection::connect(&options, sockets).await;
         let ssh = ssh.unwrap();
-        let remote = RemoteHost::Shell(ShellHost {
-            name: options.destination.clone(),
-            channel: CommandChannel::Ssh(ssh),
-            rights: PrivilegeMethod::No,
-        });
+        let remote = RemoteHost::Shell(ShellHost::new(
+            &options.destination,
+            CommandChannel::Ssh(ssh),
+        ));
         let root = format!("/tmp/sdtd-conformance-{scenario}");
         Self {
             kind: "ssh",

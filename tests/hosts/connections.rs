@@ -6,8 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use sdtd_host::{
-    CommandChannel, ConnectedHosts, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths,
-    SshConnection, SshOptions,
+    CommandChannel, ConnectedHosts, RemoteHost, ShellHost, SocketPaths, SshConnection, SshOptions,
 };
 use sdtd_model::id::HostName;
 use sdtd_plan::{
@@ -41,11 +40,7 @@ async fn connect(servers: &Servers, n: usize, folder: &Path) -> RemoteHost {
         kept: &folder.join("kept"),
     };
     let ssh = SshConnection::connect(&options, sockets).await.unwrap();
-    RemoteHost::Shell(ShellHost {
-        name: address(n),
-        channel: CommandChannel::Ssh(ssh),
-        rights: PrivilegeMethod::No,
-    })
+    RemoteHost::Shell(ShellHost::new(address(n), CommandChannel::Ssh(ssh)))
 }
 
 async fn is_responsive(remote: &RemoteHost) -> bool {

@@ -194,9 +194,8 @@ impl RelayFixture {
             };
             let ssh = SshConnection::connect(&options, sockets).await.unwrap();
             let shell = ShellHost {
-                name: host.to_string(),
-                channel: CommandChannel::Ssh(ssh),
                 rights: PrivilegeMethod::Sudo,
+                ..ShellHost::new(host, CommandChannel::Ssh(ssh))
             };
             hosts.insert(host.clone(), RemoteHost::Shell(shell));
         }

@@ -78,6 +78,8 @@ pub struct ShellHost {
     pub channel: CommandChannel,
     /// How commands get root's privileges.
     pub rights: PrivilegeMethod,
+    /// The factor for the timeouts that no caller passes: of facts, locks, steps and uploads.
+    pub patience: u32,
 }
 
 /// How a command has ended.
@@ -109,7 +111,12 @@ impl ShellHost {
             name: name.to_string(),
             channel,
             rights: PrivilegeMethod::No,
+            patience: 1,
         }
+    }
+
+    fn facts_timeout(&self) -> Duration {
+        FACTS_TIMEOUT * self.patience
     }
 
     /// Whether commands reach the host over SSH.
@@ -133,10 +140,11 @@ impl ShellHost {
         Ok(())
     }
 
-    /// Starts a root shell without a password. The host ends the shell after [`FACTS_TIMEOUT`].
+    /// Starts a root shell without a password. The host ends the shell after the facts' timeout.
     async fn probe_sudo(&self) -> Result<RunningCommand, HostError> {
         let log = ScriptLog::start(&self.name, "try sudo", "sudo -k -n");
-        let command = format!("{PROBE_PREFIX} {}", with_timeout("sh -s", FACTS_TIMEOUT));
+        let shell = with_timeout("sh -s", self.facts_timeout());
+        let command = format!("{PROBE_PREFIX} {shell}");
         let start = async { wait_for_root_shell(self.spawn_in_channel(&command).await?).await };
         tokio::time::timeout(SUDO_TIMEOUT, start)
             .await
@@ -175,7 +183,7 @@ impl ShellHost {
         // The output has the host's secrets before the mask knows them: never log it.
         let mut answer = String::new();
         let ended = self
-            .run_lines(&log, &script, FACTS_TIMEOUT, &mut |line| {
+            .run_lines(&log, &script, self.facts_timeout(), &mut |line| {
                 answer.push_str(line);
                 answer.push('\n');
             })
@@ -219,7 +227,7 @@ impl ShellHost {
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
         let script = steps_script(state_paths, first, steps);
-        let within = SYNC_TIMEOUT + steps.iter().map(step_timeout).sum::<Duration>();
+        let within = batch_timeout(steps, self.patience);
         let log = ScriptLog::start(&self.name, "run steps", &describe_steps(first, steps));
 
         // A failure is reported after the script's end, when its error output is complete.
@@ -290,7 +298,7 @@ impl ShellHost {
     ) -> Result<u64, HostError> {
         let command = upload.receiving_command(state_paths);
         let mut process = self
-            .spawn_command(&self.rights, &command, upload.timeout())
+            .spawn_command(&self.rights, &command, upload.timeout() * self.patience)
             .await?;
 
         let mut stdout = BufReader::new(process.stdout);
@@ -394,7 +402,7 @@ impl ShellHost {
 
         let mut response = None;
         let ended = self
-            .run_lines(&log, &script, FACTS_TIMEOUT, &mut |line| {
+            .run_lines(&log, &script, self.facts_timeout(), &mut |line| {
                 if response.is_none() {
                     response = parse_response(line);
                 }
@@ -506,7 +514,7 @@ impl ShellHost {
 
         let mut output = Vec::new();
         let ended = self
-            .run_lines(&log, &script, FACTS_TIMEOUT, &mut |line| {
+            .run_lines(&log, &script, self.facts_timeout(), &mut |line| {
                 output.push(line.to_owned())
             })
             .await?;
@@ -563,7 +571,7 @@ impl ShellHost {
             stderr,
             end,
         } = match spare {
-            Some(shell) if within == FACTS_TIMEOUT => shell,
+            Some(shell) if within == self.facts_timeout() => shell,
             _ => self.spawn_command(&self.rights, "sh -s", within).await?,
         };
 
@@ -656,15 +664,18 @@ fn failed_step_result(status: &str, stderr: &str) -> StepResult {
     }
 }
 
-/// The limits are generous, since slow SD cards and large packages are normal.
-fn step_timeout(step: &Step) -> Duration {
-    Duration::from_secs(match step {
-        Step::Package { size, .. } => 120 + size / 500_000,
-        Step::Unit { within, .. } | Step::Once { within, .. } => within + 60,
-        Step::Distribution { .. } => 1200,
-        Step::Remove { .. } => 300,
-        _ => 60,
-    })
+/// Returns the time allowed for a batch. It is generous, since slow SD cards and large packages are
+/// normal. The plan has multiplied each step's `within` by `patience` already.
+fn batch_timeout(steps: &[Step], patience: u32) -> Duration {
+    let patience = u64::from(patience);
+    let seconds = steps.iter().map(|step| match step {
+        Step::Package { size, .. } => (120 + size / 500_000) * patience,
+        Step::Unit { within, .. } | Step::Once { within, .. } => within + 60 * patience,
+        Step::Distribution { .. } => 1200 * patience,
+        Step::Remove { .. } => 300 * patience,
+        _ => 60 * patience,
+    });
+    Duration::from_secs(SYNC_TIMEOUT.as_secs() * patience + seconds.sum::<u64>())
 }
 
 #[cfg(test)]
@@ -716,6 +727,16 @@ mod tests {
         let host = ShellHost::new("pi1", CommandChannel::Local(LocalMachine));
         let lines = host.read_log_tail(&state_paths, &member, 10, None).await;
         assert_eq!(lines.unwrap(), ["", "started"]);
+    }
+
+    #[test]
+    fn patience_multiplies_the_timeout_of_an_installation() {
+        let steps = [Step::Distribution {
+            package: "mill".to_owned(),
+            uploaded: None,
+            quiet: Vec::new(),
+        }];
+        assert_eq!(batch_timeout(&steps, 5), batch_timeout(&steps, 1) * 5);
     }
 
     #[tokio::test]

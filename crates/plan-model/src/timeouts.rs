@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::plan::{ClusterView, Plan, Step};
 
 impl Plan {
-    /// Multiplies the timeouts of all waves, steps and roles. The timeouts of probe hooks are
-    /// extended when the hooks run.
+    /// Multiplies the timeouts of all waves, steps and roles. The timeouts of probe hooks,
+    /// and of steps without a `within`, are extended when they run.
     pub fn multiply_timeouts(&mut self, times: u32) {
         if times <= 1 {
             return;

@@ -134,6 +134,7 @@ pub(crate) async fn begin_run_with(
         kept: persistent_socket_folder(),
         forks: global.forks,
         straggler_wait: global.straggler_wait(),
+        patience: global.patience,
     };
     let asks = (report::can_ask() && !global.yes).then(|| events.clone());
 

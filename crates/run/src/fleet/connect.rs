@@ -37,6 +37,8 @@ pub struct ConnectOptions {
     /// How long to wait for the remaining hosts once half of the hosts are connected; `None` waits
     /// for ssh's own timeout.
     pub straggler_wait: Option<Duration>,
+    /// The factor of `--patience`.
+    pub patience: u32,
 }
 
 impl ConnectOptions {
@@ -115,7 +117,10 @@ async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost
             CommandChannel::Ssh(SshConnection::connect(&options, access.socket_paths()).await?)
         }
     };
-    Ok(RemoteHost::Shell(ShellHost::new(&host.name, channel)))
+    Ok(RemoteHost::Shell(ShellHost {
+        patience: access.patience,
+        ..ShellHost::new(&host.name, channel)
+    }))
 }
 
 /// Returns a host's SSH options from the inventory; `None` for a local host.
