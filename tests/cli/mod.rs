@@ -14,6 +14,7 @@ mod inherited_files;
 mod init;
 mod install_script;
 mod lock_requirements;
+mod native_code;
 mod package_sources;
 mod report;
 mod scale;

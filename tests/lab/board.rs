@@ -118,7 +118,7 @@ pub fn native_code_that_crashes_there_is_refused(lab: &mut Lab) {
         try_run(&cli, &format!("sdtd {command}"))
             .assert_code(1)
             .assert_contains(&[
-                "`code/draw`, which is built for x86_64; this host is aarch64",
+                "`draw`, which is built for x86_64; this host is aarch64",
                 "kaleido/executable/bin/kaleido`, which is built for memory pages of 4 KiB",
             ]);
     }

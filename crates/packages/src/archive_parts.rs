@@ -3,15 +3,13 @@
 //! This is for services whose release archive has a different layout than the locked package, or
 //! lacks some of its files. The output is reproducible on any machine.
 
-use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::fs;
+use std::io;
 use std::path::{Component, Path, PathBuf};
-
-use flate2::read::MultiGzDecoder;
 
 use super::archive_writer::{self, ArchiveTree};
 use super::user_folder::matches_pattern;
-use super::{ArchiveFormat, ArchivePart, PackageArchive, PackageError};
+use super::{ArchivePart, PackageArchive, PackageError};
 
 /// Packs the wanted files of these archives into `work/package`. Blocks the thread.
 ///
@@ -55,11 +53,7 @@ fn unpack_files(
     folder: &Path,
 ) -> io::Result<ArchiveTree> {
     fs::create_dir_all(folder)?;
-    let file = BufReader::with_capacity(128 * 1024, File::open(&archive.path)?);
-    let reader: Box<dyn Read> = match archive.format {
-        ArchiveFormat::Tar => Box::new(file),
-        ArchiveFormat::TarGz => Box::new(MultiGzDecoder::new(file)),
-    };
+    let reader = archive.format.open_tar_stream(&archive.path)?;
 
     let mut files = ArchiveTree::new();
     for entry in tar::Archive::new(reader).entries()? {

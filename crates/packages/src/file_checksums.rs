@@ -1,16 +1,14 @@
 //! Computes the SHA-256 of each file in a package.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufReader, Read};
+use std::io::Read;
 use std::path::{Component, PathBuf};
 
-use flate2::read::MultiGzDecoder;
 use sha2::{Digest as _, Sha256};
 
 use sdtd_model::digest::to_hex;
 
-use super::{ArchiveFormat, PackageArchive, PackageError};
+use super::{PackageArchive, PackageError};
 
 /// Returns the SHA-256 of each file in a package, by its path in the unpacked tree. Links and
 /// folders are left out.
@@ -18,13 +16,9 @@ use super::{ArchiveFormat, PackageArchive, PackageError};
 /// # Errors
 /// [`PackageError::Io`] if the archive can't be opened, [`PackageError::Layout`] if it is damaged.
 pub fn file_checksums(archive: &PackageArchive) -> Result<BTreeMap<String, String>, PackageError> {
-    let file = File::open(&archive.path).map_err(PackageError::io(&archive.path))?;
-    let file = BufReader::with_capacity(128 * 1024, file);
-    let sums = match archive.format {
-        ArchiveFormat::Tar => checksums_of_tar(file, archive.strip),
-        ArchiveFormat::TarGz => checksums_of_tar(MultiGzDecoder::new(file), archive.strip),
-    };
-    sums.map_err(|error| PackageError::Layout {
+    let tar = archive.format.open_tar_stream(&archive.path);
+    let tar = tar.map_err(PackageError::io(&archive.path))?;
+    checksums_of_tar(tar, archive.strip).map_err(|error| PackageError::Layout {
         path: archive.path.clone(),
         source: super::ArchiveError::Unreadable(error),
     })

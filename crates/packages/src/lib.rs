@@ -72,8 +72,11 @@ pub use wheels::{
     DEFAULT_PYTHON, HostPlatform, RequirementsLockError, lock_requirements, without_requirements,
 };
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
 
+use flate2::read::MultiGzDecoder;
 use serde::{Deserialize, Serialize};
 
 /// The file that holds the package's name, in packages that could otherwise be identical, such as
@@ -106,6 +109,17 @@ pub enum ArchiveFormat {
     Tar,
     /// A tar file compressed with gzip.
     TarGz,
+}
+
+impl ArchiveFormat {
+    /// Opens an archive of this format, and returns its uncompressed tar stream.
+    fn open_tar_stream(self, path: &Path) -> io::Result<Box<dyn Read>> {
+        let file = BufReader::with_capacity(128 * 1024, File::open(path)?);
+        Ok(match self {
+            Self::Tar => Box::new(file),
+            Self::TarGz => Box::new(MultiGzDecoder::new(file)),
+        })
+    }
 }
 
 /// A progress event while a package is resolved.

@@ -3,11 +3,10 @@
 //! Only ELF headers are read. An allocator that was compiled for one page size, as jemalloc is, can't
 //! be recognized by them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufReader, Read, Seek};
 use std::path::Path;
 
-use flate2::read::MultiGzDecoder;
 use object::read::elf::{FileHeader, ProgramHeader as _};
 use object::{Endianness, elf};
 use serde::{Deserialize, Serialize};
@@ -71,13 +70,10 @@ impl PackageCache {
 }
 
 fn scan_archive(path: &Path, format: ArchiveFormat) -> Result<Vec<NativeFile>, PackageError> {
-    let file = File::open(path).map_err(PackageError::io(path))?;
-    let file = BufReader::with_capacity(128 * 1024, file);
-    let files = match format {
-        ArchiveFormat::Tar => scan_tar(file),
-        ArchiveFormat::TarGz => scan_tar(MultiGzDecoder::new(file)),
-    };
-    files.map_err(|error| PackageError::Layout {
+    let tar = format
+        .open_tar_stream(path)
+        .map_err(PackageError::io(path))?;
+    scan_tar(tar).map_err(|error| PackageError::Layout {
         path: path.to_owned(),
         source: ArchiveError::Unreadable(error),
     })

@@ -58,9 +58,13 @@ pub fn native_code_checks(
 ) -> Vec<HostCheck> {
     let arch = facts.arch;
     let report = |file: &NativeFile, problem: String| {
+        let outer_path = file.jar.as_ref().unwrap_or(&file.path);
+        // An app's package has the user's folder as `code/`.
+        let users_path = outer_path.strip_prefix("code/");
+        let outer_path = users_path.unwrap_or(outer_path);
         let place = match &file.jar {
-            Some(jar) => format!("`{}` in `{jar}`", file.path),
-            None => format!("`{}`", file.path),
+            Some(_) => format!("`{}` in `{outer_path}`", file.path),
+            None => format!("`{outer_path}`"),
         };
         let found = format!("{service} has {place}, which is built for {problem}");
         HostCheck::pass(NATIVE_CODE_CHECK, host, found)

@@ -45,6 +45,11 @@ pub(super) async fn check_native_code(
             else {
                 continue;
             };
+            // A static site only serves its files, so it may offer programs for any machine.
+            let app = input.cluster.apps.get(name.as_str());
+            if app.is_some_and(|app| app.command.is_none()) {
+                continue;
+            }
 
             let format = if *gzip {
                 ArchiveFormat::TarGz
