@@ -16,7 +16,8 @@ def packages(plan):
     for wave in plan["plan"]["waves"]:
         for batch in wave["batches"]:
             for step in batch["steps"]:
-                if step["do"] == "package":
+                # Only sdtd's own tools need the compiler ecj.
+                if step["do"] == "package" and step["name"] != "ecj":
                     found.setdefault(step["name"], (files[step["sha256"]], step))
     return found
 

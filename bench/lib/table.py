@@ -14,23 +14,33 @@ def spread(values, unit="s"):
 
 
 class Table:
-    def __init__(self):
-        self.rows, self.bars, self.good = [], [], True
+    def __init__(self, rounds=1):
+        """`rounds` is the number of rounds in the lists of the rows that are added next."""
+        self.rows, self.bars, self.good, self.rounds = [], [], True, rounds
 
     def at_most(self, what, value, limit, shown=None):
         """A figure that must not be above its goal."""
         self.add(what, shown or f"{value:.2f}", f"at most {limit:g}", value <= limit)
 
+    def compare(self, dividends, divisors):
+        """Returns the median of the rounds' ratios, and their range as text. Both lists have the values of all rounds, in order."""
+        def medians(values):
+            size = len(values) // self.rounds
+            return [median(values[n * size:(n + 1) * size]) for n in range(self.rounds)]
+
+        ratios = [a / b for a, b in zip(medians(dividends), medians(divisors))]
+        return median(ratios), f" ({min(ratios):.2f} to {max(ratios):.2f})" if self.rounds > 1 else ""
+
     def times(self, what, ours, theirs, least=0):
         """Adds the speedup over another tool, with both medians."""
-        ratio = median(theirs) / median(ours)
-        self.add(what, f"**{ratio:.1f}x**: {spread(ours)}, {spread(theirs)}", f"at least {least:g}x" if least else "", ratio >= least)
+        ratio, span = self.compare(theirs, ours)
+        self.add(what, f"**{ratio:.1f}x**{span}: {spread(ours)}, {spread(theirs)}", f"at least {least:g}x" if least else "", ratio >= least)
 
     def ratio(self, what, ours, theirs, most=math.inf):
         """Adds the ratio of sdtd's time to a lower bound."""
-        ratio = median(ours) / median(theirs)
+        ratio, span = self.compare(ours, theirs)
         goal = "" if math.isinf(most) else f"at most {most:g}"
-        self.add(what, f"**{ratio:.2f}**: {spread(ours)}, {spread(theirs)}", goal, ratio <= most)
+        self.add(what, f"**{ratio:.2f}**{span}: {spread(ours)}, {spread(theirs)}", goal, ratio <= most)
 
     def part(self, what, ours, theirs, most):
         """Adds sdtd's figure as a fraction 1/N of another tool's."""
