@@ -206,7 +206,7 @@ fn release_run_resumes_and_marks_repeated_tests() {
 
     let second = commit("Fix");
     test.write("failing", "");
-    let rest = "long::lab::e 1\nscenarios::b:: 1\n";
+    let rest = "scenarios::b::c 1\nlong::lab::e 1\n";
     assert_eq!(run(""), (true, rest.into()));
     let table = test.read("clone/docs/reference/release-run.md");
     for text in [
