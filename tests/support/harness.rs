@@ -134,7 +134,9 @@ pub fn run_cluster_test(
         Err(Ok(skipped)) => Ok(Completion::ignored_with(skipped.0)),
         Err(Err(_)) => {
             on_failure();
-            let recording = RECORDING.lock().unwrap().take().unwrap();
+            let mut recording = RECORDING.lock().unwrap().take().unwrap();
+            // The harness prints failures after the last test, which may be hours away.
+            let _ = writeln!(recording.transcript, "# The test {panic_message}");
             return Err(describe_failure(&recording, &panic_message).into());
         }
     };

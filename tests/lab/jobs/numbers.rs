@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::wait_until;
+use crate::support::harness::record_command;
 
 /// How many records are written in all.
 const RECORD_COUNT: usize = 100_000;
@@ -131,11 +132,20 @@ impl Drop for NumberStream {
 /// Starts `kcat` for the lab's brokers, so that it outlasts their failures.
 fn start_kcat(options: &str) -> Child {
     let common = "-E -b 10.77.0.3,10.77.0.4,10.77.0.5 -X socket.timeout.ms=10000 -X topic.metadata.refresh.interval.ms=3000";
-    Command::new("kcat")
+    let mut kcat = Command::new("kcat")
         .args(common.split(' ').chain(options.split(' ')))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(Stdio::null())
+        .stderr(Stdio::piped())
         .spawn()
-        .expect("kcat is installed")
+        .expect("kcat is installed");
+
+    // Tells a client that has given up from a job that has stalled.
+    let errors = BufReader::new(kcat.stderr.take().unwrap());
+    std::thread::spawn(move || {
+        for line in errors.lines().map_while(Result::ok) {
+            record_command(&format!("# kcat: {line}"), false);
+        }
+    });
+    kcat
 }
