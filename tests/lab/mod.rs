@@ -176,6 +176,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: power_cuts::runs::first_deploys_continue_after_cuts_at_random_moments,
     Long: power_cuts::runs::a_roll_a_scaling_and_a_restore_continue_after_cuts,
     Long: power_cuts::runs::an_installation_by_apt_continues_after_a_cut,
+    Long: power_cuts::runs::a_new_standby_is_cloned_again_after_a_cut,
     Long: power_cuts::damage::damaged_files_are_reported_and_repaired,
     Long: power_cuts::damage::the_record_of_a_single_host_is_rebuilt_from_its_inventory,
     Long: power_cuts::damage::a_crashing_instance_is_reported_and_reinitialized,

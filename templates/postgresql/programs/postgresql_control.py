@@ -20,6 +20,7 @@ import json
 import os
 import pwd
 import re
+import shutil
 import subprocess
 import sys
 import time
@@ -121,6 +122,26 @@ def write_accepted_settings(server: Settings) -> tuple[str, Settings]:
     return path, settings
 
 
+def prepare_data_directory(data: str) -> None:
+    """Deletes what an interrupted initdb or base backup has left, and exits if a used data directory has no system identifier.
+
+    In both cases Patroni would wait forever, and only log it at the level INFO.
+    """
+    try:
+        # The system identifier is the first field of ControlFileData, in PostgreSQL's pg_control.h.
+        with open(os.path.join(data, "global", "pg_control"), "rb") as file:
+            if any(file.read(8)):
+                return
+    except FileNotFoundError:
+        pass
+    # PostgreSQL writes this file at each start, and leaves it out of base backups.
+    if os.path.exists(os.path.join(data, "postmaster.opts")):
+        sys.exit(f"ERROR: {data}/global/pg_control is damaged, so PostgreSQL can't read its data")
+    if os.path.isdir(data) and os.listdir(data):
+        print(f"WARNING: {data} is incomplete and was never used: it is created again", flush=True)
+        shutil.rmtree(data)
+
+
 def start_patroni(server: Settings) -> NoReturn:
     """Replaces this process with Patroni."""
     path, settings = write_accepted_settings(server)
@@ -128,6 +149,7 @@ def start_patroni(server: Settings) -> NoReturn:
         import standalone
 
         sys.exit(standalone.run(settings))
+    prepare_data_directory(settings["postgresql"]["data_dir"])
     if not apply_shared_settings(settings):
         # Patroni starts all the same: a server that runs with earlier settings is better than none.
         print("the changed settings are not in ZooKeeper yet: they apply after another restart", flush=True)

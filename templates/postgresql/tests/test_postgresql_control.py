@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import postgresql_control
-from postgresql_control import apply_shared_settings, drop_rejected, hand_over_primary
+from postgresql_control import apply_shared_settings, drop_rejected, hand_over_primary, prepare_data_directory
 from standalone import format_parameters, quote_login
 
 IS_PRIMARY, SWITCH = "GET /primary", "POST /switchover"
@@ -60,6 +60,30 @@ def test_changed_settings_are_written_to_zookeeper_once(tmp_path: Path, monkeypa
     # ZooKeeper can't be reached, so the next start tries again.
     for _ in range(2):
         assert apply(40, exit_code=1) == (False, ['{"ttl": 40}'] * 3)
+
+
+@pytest.mark.parametrize("control_file", [None, b"", bytes(8192)], ids=["missing", "empty", "zeroed"])
+def test_a_directory_without_a_system_identifier_is_only_deleted_if_it_was_never_used(control_file: bytes | None, tmp_path: Path) -> None:
+    data = tmp_path / "main"
+    (data / "global").mkdir(parents=True)
+    if control_file is not None:
+        (data / "global" / "pg_control").write_bytes(control_file)
+
+    (data / "postmaster.opts").touch()
+    with pytest.raises(SystemExit, match="ERROR: .*pg_control is damaged"):
+        prepare_data_directory(str(data))
+
+    (data / "postmaster.opts").unlink()
+    prepare_data_directory(str(data))
+    assert not data.exists()
+
+
+def test_a_complete_base_backup_is_kept(tmp_path: Path) -> None:
+    control_file = tmp_path / "global" / "pg_control"
+    control_file.parent.mkdir()
+    control_file.write_bytes((7725842463532004161).to_bytes(8, "little"))
+    prepare_data_directory(str(tmp_path))
+    assert control_file.exists()
 
 
 def test_a_rejected_parameter_keeps_its_earlier_value_if_that_is_accepted() -> None:

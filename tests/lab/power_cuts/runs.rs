@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::lab::connect::{psql_command, wait_for_query_result};
 use crate::lab::custom_service::assert_nothing_left;
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
 use crate::support::harness::{is_exhaustive, report_progress};
@@ -208,4 +209,28 @@ pub fn an_installation_by_apt_continues_after_a_cut(lab: &mut Lab) {
             .lab
             .on("pi1", "! systemctl is-enabled --quiet postgresql");
     }
+}
+
+/// Patroni neither resumes a base backup nor deletes an incomplete one.
+pub fn a_new_standby_is_cloned_again_after_a_cut(lab: &mut Lab) {
+    let services =
+        |servers| format!("zookeeper: {{ servers: 1 }}\n  postgresql: {{ servers: {servers} }}");
+    let mut trial = Trial::begin(lab, &BOARDS[..1], &services(1));
+    trial.cli.run(&["deploy", "--yes"]).assert_success();
+    // About 300 MB, so that the throttled base backup takes several seconds.
+    let fill = "create table filler as select lpad('', 1000) from generate_series(1, 280000)";
+    trial.lab.on("pi1", &psql_command(fill));
+
+    write_inventory(&trial.cli, &BOARDS[..2], &services(2));
+    let freeze_clone = "cd /var/lib/sdtd-postgresql/server/main && test -d base \
+        && ! test -e global/pg_control && systemctl kill --signal STOP postgresql-server && sync";
+    let mut was_cloning = false;
+    trial.cut_when(&["deploy"], &["pi2"], |lab, _| {
+        was_cloning = lab.try_on("pi2", freeze_clone).code == Some(0);
+        was_cloning
+    });
+    assert!(was_cloning, "the base backup ended before the cut");
+
+    trial.assert_up_to_date();
+    wait_for_query_result(trial.lab, "pi2", "select count(*) from filler", "280000");
 }
