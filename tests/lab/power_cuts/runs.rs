@@ -226,6 +226,7 @@ pub fn a_new_standby_is_cloned_again_after_a_cut(lab: &mut Lab) {
         && ! test -e global/pg_control && systemctl kill --signal STOP postgresql-server && sync";
     let mut was_cloning = false;
     trial.cut_when(&["deploy"], &["pi2"], |lab, _| {
+        std::thread::sleep(Duration::from_millis(500));
         was_cloning = lab.try_on("pi2", freeze_clone).code == Some(0);
         was_cloning
     });
