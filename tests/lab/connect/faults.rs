@@ -131,7 +131,7 @@ impl Pipeline {
                 psql_command("begin; lock table numbers in share mode; select pg_sleep(120)");
             lab.on(&primary, &format!("systemd-run --quiet --collect {lock}"));
             let waiting = "select count(*) > 0 from pg_stat_activity \
-                           where wait_event_type = 'Lock' and query like 'insert%'";
+                           where wait_event_type = 'Lock' and query like '%insert into%'";
             wait_for_query_result(lab, &primary, waiting, "t");
             kill_and_stop_unit(lab, &primary, "postgresql-server");
         });
