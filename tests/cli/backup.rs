@@ -270,6 +270,19 @@ fn verify_changes_no_data_and_a_failed_verify_rotates_out_no_backup() {
 }
 
 #[test]
+fn a_single_failed_health_probe_does_not_fail_a_backup() {
+    let cluster = LedgerCluster::deploy();
+    cluster.write_file("a", "flaky", "");
+    cluster.write_file("b", "unhealthy", "");
+    cluster.run("backup --to saved").assert_success();
+    assert!(!cluster.data_file("a", "flaky").exists());
+
+    cluster.write_file("a", "unhealthy", "");
+    let failed = cluster.run("backup --to saved").assert_code(1);
+    failed.assert_contains(&["ledger is not available", "ledger.server@a: no metrics"]);
+}
+
+#[test]
 fn a_backup_to_an_unmounted_mount_point_is_refused() {
     let cluster = LedgerCluster::deploy();
     let usb = cluster.0.path("mnt/usb");

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::slice;
+use std::time::Duration;
 
 use tracing::debug;
 
@@ -20,6 +21,10 @@ use crate::dump_file::StoreFiles;
 use crate::manifest::{DumpContent, DumpFile};
 use crate::script_stream::{ScriptReport, ScriptStream};
 use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
+
+/// The pause before an unhealthy instance is probed again. A service may restart its metrics, which
+/// its probes read, when a restore drops a table.
+const PROBE_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// A running service whose data are reached through its backup hook.
 pub(crate) struct HookStore<'a> {
@@ -293,7 +298,11 @@ impl HookStore<'_> {
             return None;
         }
 
-        let status = self.prober.probe_status(instance).await;
+        let mut status = self.prober.probe_status(instance).await;
+        if !status.is_serving {
+            tokio::time::sleep(PROBE_RETRY_DELAY).await;
+            status = self.prober.probe_status(instance).await;
+        }
         if !status.is_serving {
             return Some(status.health);
         }

@@ -242,6 +242,7 @@ impl<'a> RestoreRun<'a> {
             return Ok(());
         };
         last.help = Some(match last.help.take() {
+            Some(help) if help.contains("`--only`") => help,
             Some(help) => format!("{help}; `--only` restores the other stores"),
             None => "`--only` restores the other stores".to_owned(),
         });
