@@ -244,10 +244,11 @@ roles:
       version: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo", pattern: '"SoftwareVersion" : "([\d.]+)"' } }
       health: [*operational]
       data:
+        # FSNamesystem has this count too, but Hadoop caches that bean for ten seconds.
         - http:
             port: names-http
-            path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem"
-            pattern: '"MissingBlocks" : (0),'
+            path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo"
+            pattern: '"NumberOfMissingBlocks" : (0),'
             otherwise: >-
               blocks are missing or corrupt, in the files that `hdfs fsck / -list-corruptfileblocks` names. Start the DataNodes
               that have them, restore a backup, or delete those files with `hdfs fsck / -delete`
