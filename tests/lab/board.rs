@@ -14,8 +14,8 @@ use super::connect::psql_command;
 
 /// The name of the board without a cluster, for [`Lab::mark_intact`].
 const EMPTY_BOARD: &str = "board";
-/// The seconds that a command may take.
-const TIMEOUT: u64 = 3600;
+/// The seconds that a command may take. The deploy of Airflow took 3300.
+const TIMEOUT: u64 = 7200;
 /// Emulation translates each method that the JIT compiles, so the optimizing compiler is a loss.
 const QUICK_JVM: &str = "x: &quick [-XX:TieredStopAtLevel=1, -XX:+UseSerialGC]";
 const KAFKA: &str = "kafka: { mode: kraft, combined: true, brokers: 1, jvm: *quick }";
