@@ -7,6 +7,15 @@ const MACHINE_OFFSET: usize = 18;
 const EM_X86_64: u8 = 62;
 const EM_AARCH64: u8 = 183;
 
+/// Replaces nginx by an essential package: without root, a plan refuses a package that is missing.
+const NGINX_STAND_IN: &str = "title: nginx
+user: root
+versions: { distribution: {} }
+package:
+  link: /opt/sdtd-nginx
+  sources: [{ distribution: { packages: [dash], home: /usr/bin } }]
+";
+
 /// Plans an app with these options, whose folder has a program that this machine can't run.
 fn plan_app_with_foreign_program(options: &str) -> CommandOutput {
     let cli = Cli::new();
@@ -21,7 +30,8 @@ fn plan_app_with_foreign_program(options: &str) -> CommandOutput {
          apps:\n  tools: {{ from: ./tools, {options} }}\n",
         cli.path("host").display()
     ));
-    cli.run(&["plan"])
+    cli.write("my/nginx/service.yaml", NGINX_STAND_IN);
+    cli.run(&["plan", "--templates", "my"])
 }
 
 #[test]
