@@ -322,6 +322,7 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
         ("sdtd.txt", "the program and the machine it ran on"),
         ("check.*", "what `sdtd check` found"),
         ("plan.*", "what `sdtd deploy` would do"),
+        ("bench.json", "what `sdtd bench` has measured"),
         ("status.json", "the state of each instance"),
         (
             "hosts/",

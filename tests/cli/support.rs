@@ -85,6 +85,10 @@ impl Machine {
             "home/state/c/runs/1-1.jsonl",
             &format!("{run}\n{{\"v\":1,\"cut password=hunter-15"),
         );
+        machine.write(
+            "home/state/c/bench.jsonl",
+            include_str!("../fixtures/report/bench.jsonl"),
+        );
         machine
     }
 
@@ -170,6 +174,7 @@ fn the_bundle_has_all_diagnostics_and_no_secret() {
         ("plan.json", vec!["\"waves\""]),
         ("check.txt", vec!["memory"]),
         ("check.json", vec!["\"verdict\""]),
+        ("bench.json", vec!["998627"]),
         ("status.json", vec!["kafka.broker@n3"]),
         ("hosts/n2/facts.json", vec!["\"memory_mb\""]),
         ("hosts/n2/system.txt", vec!["kernel: Linux"]),

@@ -7,9 +7,11 @@ use clap::Args;
 
 use sdtd_model::event::SCHEMA_VERSION;
 use sdtd_run::verify::instance_summaries;
+use sdtd_traffic::BenchResult;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
+use crate::cli::commands::testing::bench::RESULTS_FILE;
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
@@ -60,6 +62,10 @@ pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs)
     let prober = run.session.create_prober(gathered.view);
     let mut bundle = gathered.bundle;
     bundle.add_json("status.json", &instance_summaries(&prober).await.0);
+    bundle.add_json(
+        "bench.json",
+        &BenchResult::read_all(&state.join(RESULTS_FILE)),
+    );
     drop(prober);
     run.close().await;
 
