@@ -106,7 +106,8 @@ def select_cells(notebook: Settings, services: set[str]) -> Settings:
 def replace_sample(data: Path, name: str, content: bytes) -> None:
     """Writes a file among the notebooks, unless the user has changed it. Its copy in `samples` tells that, also to backups."""
     file, sample = data / "files" / name, data / "samples" / name
-    if file.exists() and not (sample.exists() and sample.read_bytes() == file.read_bytes()):
+    # A power cut shortly after this function leaves the file empty.
+    if file.exists() and file.stat().st_size > 0 and not (sample.exists() and sample.read_bytes() == file.read_bytes()):
         return
     sample.parent.mkdir(exist_ok=True)
     # Removed first: after an interruption, the file is missing and does not count as changed.

@@ -19,3 +19,14 @@ def test_a_sample_is_updated_until_the_user_changes_it(tmp_path: Path) -> None:
     file.write_bytes(b"mine")
     replace_sample(tmp_path, "a", b"third")
     assert file.read_bytes() == b"mine"
+
+
+def test_a_sample_that_a_power_cut_emptied_is_written_again(tmp_path: Path) -> None:
+    for name in ["files", "tmp"]:
+        (tmp_path / name).mkdir()
+    file = tmp_path / "files" / "a"
+    replace_sample(tmp_path, "a", b"first")
+
+    file.write_bytes(b"")
+    replace_sample(tmp_path, "a", b"first")
+    assert file.read_bytes() == b"first"
