@@ -251,7 +251,7 @@ impl TreeBuilder {
                 let cause = format!("{} is given twice", quote_for_message(&entry.key));
                 let finding = Finding::error(ErrorCode::DuplicateEntry, entry.key_span, cause)
                     .with_related(*first.get(), "first given here")
-                    .with_help("keep one of the two");
+                    .with_help("merge the two, or keep one of them");
                 self.findings.push(finding);
             }
         }

@@ -180,7 +180,10 @@ fn find_target(cluster: &Cluster, catalog: &Catalog, name: &str) -> Result<Targe
             return Err(usage_error(cause, &format!("run `sdtd shell {subject}`")));
         }
         (None, None, None) => {
-            let cause = format!("the inventory has no service, app, job or host `{subject}`");
+            let cause = format!(
+                "cluster {} has no service, app, job or host `{subject}`",
+                cluster.name
+            );
             return Err(usage_error(cause, &known_names()));
         }
     };
@@ -309,7 +312,16 @@ async fn run_session(
     };
     drop(raw_mode);
     control.close().await;
-    CommandError::of_exit_code(ended.map_err(|error| host_failure(host, &error))?)
+
+    // The usual advice promises that a second run resumes, which a user's command does not.
+    let code = ended.map_err(|error| {
+        let help = "your last command may have run in part: check its result before you repeat it";
+        CommandFailure::new(
+            FailureKind::Unreachable,
+            host_problem(host, &error).with_help(help),
+        )
+    })?;
+    CommandError::of_exit_code(code)
 }
 
 /// Copies the streams until the command has ended, and returns its exit code.
