@@ -27,3 +27,4 @@ mod true_status;
 mod trust;
 mod typed_confirmation;
 mod upstream_archives;
+mod wrong_inventory;

@@ -72,3 +72,46 @@ fn watch_raises_an_alert_when_planning_fails() {
     let checked = cluster.run(&["watch", "--once"]).assert_code(4);
     checked.assert_contains(&["could not be compared with its inventory", "motto.j2"]);
 }
+
+/// Nothing listens on the SSH port of this host.
+const UNREACHABLE_CLUSTER: &str = r#"cluster: c
+ssh: { port: 1 }
+hosts: { a: { address: 127.0.9.5, memory: 8G } }
+services:
+  kafka: { mode: kraft, combined: true, brokers: 1 }
+  connect: { workers: 1 }
+  flink: { jobmanagers: 1, taskmanagers: 1 }
+topics: { t: {} }
+connectors:
+  poll: { class: HttpSource, config: { url: "http://127.0.9.5/", topic: t } }
+jobs:
+  count: { engine: flink, file: count.sql }
+"#;
+
+#[test]
+fn connectors_and_jobs_are_unknown_while_no_host_responds() {
+    let cli = Cli::new();
+    cli.write_inventory(UNREACHABLE_CLUSTER);
+    cli.write("count.sql", "INSERT INTO b SELECT * FROM a;");
+
+    let output = cli.run(&["status", "--json"]).assert_code(3);
+
+    let status: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+    assert_eq!(status["connectors"][0]["state"], "unknown");
+    assert_eq!(status["jobs"][0]["state"], "unknown");
+}
+
+#[test]
+fn a_missing_ssh_client_is_not_blamed_on_the_hosts() {
+    let cli = Cli::new();
+    cli.write_inventory(
+        "cluster: c\nhosts: { a: 127.0.9.5 }\nservices: { zookeeper: { servers: 1 } }\n",
+    );
+
+    for command in ["deploy", "status"] {
+        let output = run_with_timeout(cli.sdtd(&[command]).env("PATH", cli.path("")), 300)
+            .assert_code(3)
+            .assert_contains(&["SDTD-SSH-06", "openssh-client"]);
+        assert!(!output.combined().contains("refuses"));
+    }
+}

@@ -140,6 +140,10 @@ impl<'a> BackupDraft<'a> {
         let session = self.session;
         let mut ready = Vec::new();
         for mut store in stores {
+            if let Err(problem) = store.ensure_deployed() {
+                self.add_failure(store.service, about_store(&store, problem));
+                continue;
+            }
             // Fetch committed offsets before any dump, so that none is ahead of the saved data.
             if let StoreAccess::Topics(topics) = &mut store.access {
                 let reading = async { Ok(topics.fetch_committed_offsets().await) };

@@ -72,7 +72,8 @@ impl PreparedRestore {
             prober,
         };
         for dump in &restore.manifest.stores {
-            restore.open_store(dump).map_err(as_usage_error)?;
+            let store = restore.open_store(dump).map_err(as_usage_error)?;
+            store.ensure_deployed().map_err(RunError::refused)?;
         }
 
         session.events.emit_phase("checksums");

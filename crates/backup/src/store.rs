@@ -25,6 +25,7 @@ pub(crate) struct Store<'a> {
     pub instance: Option<&'a InstanceId>,
     /// The version that the cluster runs, which the inventory may leave open.
     pub version: String,
+    has_instances: bool,
     pub access: StoreAccess<'a>,
 }
 
@@ -67,7 +68,6 @@ impl<'a> Store<'a> {
                 .with_help("add the service and deploy it, or choose other stores with `--only`"));
         };
 
-        // A store without instances has nothing to save.
         let first = prober.view.instances_of_service(service).next();
         Ok(Self {
             service,
@@ -75,8 +75,19 @@ impl<'a> Store<'a> {
             version: first
                 .map(|member| member.version.clone())
                 .unwrap_or_default(),
+            has_instances: first.is_some(),
             access,
         })
+    }
+
+    /// Fails for a service that is only in the inventory.
+    pub fn ensure_deployed(&self) -> Result<(), Problem> {
+        if self.has_instances {
+            return Ok(());
+        }
+        let cause = format!("{} is not deployed", self.service);
+        Err(Problem::new(ErrorCode::NothingDeployed, cause)
+            .with_help("run `sdtd deploy`, or name another inventory with `-i FILE`"))
     }
 
     /// Returns the name of the store's instance, or else of its service.

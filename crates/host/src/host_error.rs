@@ -16,6 +16,9 @@ pub enum HostError {
     /// The host had not responded after this time, although other hosts had.
     #[error("it does not answer within {} s", .0.as_secs())]
     Silent(Duration),
+    /// The operator's machine has no OpenSSH client, so the host's state is unknown.
+    #[error("your machine lacks the program `ssh`")]
+    SshMissing,
     /// The SSH host key is not in `known_hosts`.
     #[error("the SSH key of {destination} is unknown")]
     HostKeyUnknown {
@@ -94,7 +97,7 @@ impl HostError {
             Self::Sudo(_) | Self::SudoNeedsPassword { .. } | Self::SudoPasswordWrong { .. } => {
                 "no sudo"
             }
-            Self::StorageFailed(_) | Self::Facts(_) => "unknown",
+            Self::SshMissing | Self::StorageFailed(_) | Self::Facts(_) => "unknown",
         }
     }
 
@@ -103,6 +106,7 @@ impl HostError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Unreachable(_) | Self::Silent(_) => ErrorCode::HostUnreachable,
+            Self::SshMissing => ErrorCode::SshMissing,
             Self::HostKeyUnknown { .. } => ErrorCode::HostKeyUnknown,
             Self::HostKeyChanged { .. } => ErrorCode::HostKeyChanged,
             Self::Login { .. } => ErrorCode::LoginRefused,
@@ -126,6 +130,7 @@ impl HostError {
             Self::Silent(_) => {
                 "check its power and network; if it is just slow, add `--patience 5`"
             }
+            Self::SshMissing => "install it: `sudo apt-get install openssh-client`",
             Self::HostKeyUnknown { destination } => &format!(
                 "check its fingerprint and log in once with `ssh {destination}`, or accept the key \
                  with `--accept-new`"
@@ -223,12 +228,15 @@ pub fn host_problem(host: &impl std::fmt::Display, error: &HostError) -> Problem
 }
 
 /// Converts the errors of several hosts into problems for the user. Hosts that lack the same
-/// user's password share one problem, since usually all of them do.
+/// user's password, or the local `ssh`, share one problem, since usually all of them do.
 #[must_use]
 pub fn host_problems(failed: &[(HostName, HostError)]) -> Vec<Problem> {
     let mut groups: Vec<(String, &HostError)> = Vec::new();
     for (host, error) in failed {
-        let is_shared = matches!(error, HostError::SudoNeedsPassword { .. });
+        let is_shared = matches!(
+            error,
+            HostError::SudoNeedsPassword { .. } | HostError::SshMissing
+        );
         match groups
             .iter_mut()
             .find(|(_, other)| is_shared && *other == error)

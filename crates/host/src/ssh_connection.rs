@@ -144,8 +144,8 @@ impl SshConnection {
     /// Connects to a host over SSH, or resumes the connection that an earlier run left.
     ///
     /// # Errors
-    /// [`HostError::Unreachable`], [`HostError::HostKeyUnknown`], [`HostError::HostKeyChanged`] or
-    /// [`HostError::Login`].
+    /// [`HostError::Unreachable`], [`HostError::HostKeyUnknown`], [`HostError::HostKeyChanged`],
+    /// [`HostError::Login`] or [`HostError::SshMissing`].
     pub async fn connect(
         options: &SshOptions,
         sockets: SocketPaths<'_>,
@@ -492,6 +492,10 @@ fn join_causes(error: &dyn std::error::Error) -> String {
 
 /// ssh has one exit code for all failures, so only its error message distinguishes them.
 fn classify_error(options: &SshOptions, error: &openssh::Error) -> HostError {
+    if matches!(error, openssh::Error::Connect(cause) if cause.kind() == io::ErrorKind::NotFound) {
+        return HostError::SshMissing;
+    }
+
     let text = join_causes(error).replace("\r\n", "\n");
     // ssh frames its warnings with lines of `@`.
     let said = text

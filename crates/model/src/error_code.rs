@@ -300,6 +300,11 @@ error_codes! {
         cause: "The connection broke, or the host did not answer in time.",
         remedy: "Run the same command again: it continues where it stopped.",
     }
+    SshMissing "SDTD-SSH-06" {
+        title: "This machine has no `ssh`",
+        cause: "sdtd reaches hosts with OpenSSH's client, which is not in the `PATH`.",
+        remedy: "Install it, on Debian with `sudo apt-get install openssh-client`.",
+    }
 
     SudoDenied "SDTD-HOST-01" {
         title: "The login user may not use sudo",
@@ -426,7 +431,7 @@ error_codes! {
     HostTaken "SDTD-OWNER-01" {
         title: "A host belongs to another cluster",
         cause: "sdtd has deployed another cluster on the host, and both would use the same places.",
-        remedy: "Use another host, destroy the other cluster, or give this one a `prefix:`.",
+        remedy: "If you mean the other cluster, name its inventory with `-i FILE`. Otherwise use another host, destroy the other cluster, or give this one a `prefix:`.",
     }
     ForeignThingFound "SDTD-OWNER-02" {
         title: "Something that sdtd did not create is in the way",
@@ -435,8 +440,8 @@ error_codes! {
     }
     NothingDeployed "SDTD-OWNER-03" {
         title: "The cluster is not deployed on these hosts",
-        cause: "The hosts have no record of this cluster, so there is nothing that sdtd may remove.",
-        remedy: "Check whether this is the right inventory.",
+        cause: "The hosts have no record of this cluster, or of the service that the command needs. Whatever runs there belongs to somebody else.",
+        remedy: "Check whether this is the right inventory, and whether you have deployed it.",
     }
 
     LockHeld "SDTD-LOCK-01" {

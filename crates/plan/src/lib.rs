@@ -98,7 +98,7 @@ pub use planning_context::planned_placement;
 pub use records::damaged_files::rebuild_damaged_records;
 pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
-pub use records::ownership::{derive_missing_ledgers, taken_host_refusals};
+pub use records::ownership::{derive_missing_ledgers, owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
 pub use records::removed_services::{removal_facts_requests, removed_service_notes};
 pub use records::unfinished_restores::{

@@ -5,9 +5,10 @@ use sdtd_host::HostError;
 use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::HostName;
-use sdtd_plan::Placement;
+use sdtd_model::id::{HostName, ServiceName};
+use sdtd_plan::{Placement, taken_host_refusals};
 
+use crate::error::{RunError, refuse_if_any};
 use crate::fleet::HostErrors;
 
 /// The facts of the hosts, and the cluster as the inventory and those facts describe it together.
@@ -29,6 +30,23 @@ impl Observed {
     #[must_use]
     pub fn is_lost(&self, host: &HostName) -> bool {
         self.lost.iter().any(|(lost, _)| lost == host)
+    }
+
+    /// Whether hosts responded, and none of their records has the service. Without any response,
+    /// the service's state is unknown, and the result is `false`.
+    #[must_use]
+    pub fn lacks_service(&self, service: &ServiceName) -> bool {
+        let mut records = self.facts.values().filter_map(|host| host.record.as_ref());
+        !self.facts.is_empty() && !records.any(|record| record.has_deployed(service.as_str()))
+    }
+
+    /// Checks that no host belongs to another cluster, whose units, paths and ports would be
+    /// mistaken for this cluster's.
+    ///
+    /// # Errors
+    /// [`RunError::Refused`], with a problem for each other cluster.
+    pub fn refuse_taken_hosts(&self) -> Result<(), RunError> {
+        refuse_if_any(taken_host_refusals(&self.cluster, &self.facts))
     }
 
     /// Returns what would be observed if no unit ran.

@@ -29,7 +29,7 @@ use super::topic_lookup::take_topic;
 use super::unreachable::{UnreachablePolicy, fail_if_unreachable};
 
 /// Connects to the reachable hosts, calls `work` with their facts, and disconnects. Fails if none
-/// is reachable.
+/// is reachable, or if a host belongs to another cluster.
 pub(crate) async fn with_reachable_hosts(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -75,6 +75,8 @@ pub(crate) async fn with_opened_inventory(
     let observed = observe_reachable(&run.session).await;
     let result = if observed.facts.is_empty() {
         fail_if_unreachable(&global.without_screen(), &observed.missing)
+    } else if let Err(error) = observed.refuse_taken_hosts() {
+        Err(CommandFailure::from(error).into())
     } else {
         work(&run, &observed).await
     };
@@ -111,17 +113,11 @@ pub fn create_deployed_prober(run: &CommandRun, observed: &Observed) -> Prober {
     run.session.create_prober(view)
 }
 
-/// Creates a prober for the instances that have the cluster's data, including leaving ones.
-pub fn create_store_prober(run: &CommandRun, observed: &Observed) -> Prober {
+/// Creates a prober for the instances that the hosts' records name, including leaving ones. A
+/// service that is only in the inventory has none.
+pub fn create_recorded_prober(run: &CommandRun, observed: &Observed) -> Prober {
     let mut view = ClusterView::clone(&create_deployed_prober(run, observed).view);
     view.members.append(&mut view.leaving);
-    run.session.create_prober(view)
-}
-
-/// Creates a prober for the instances that the hosts' records name. A service that is only in the
-/// inventory has none.
-pub fn create_recorded_prober(run: &CommandRun, observed: &Observed) -> Prober {
-    let mut view = ClusterView::clone(&create_store_prober(run, observed).view);
     let records: Vec<_> = valid_records(&observed.cluster, &observed.facts).collect();
     view.members.retain(|member| {
         let mut recorded = records.iter().flat_map(|record| record.placement.keys());

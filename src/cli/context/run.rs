@@ -19,6 +19,7 @@ use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem, RunSummary};
 use sdtd_model::event_sink::EventSink;
+use sdtd_model::id::ServiceName;
 use sdtd_run::fleet::{
     ConnectOptions, ConnectResult, Fleet, HostConnector, accept_host_keys, become_root_if_free,
     connect_hosts,
@@ -317,6 +318,26 @@ impl CommandRun {
     /// Returns the folder on this machine for the cluster's run logs and other state.
     pub fn state_folder(&self) -> PathBuf {
         self.session.config.state_folder.clone()
+    }
+
+    /// Checks that a service is deployed. Otherwise a server that listens on its ports is not this
+    /// cluster's.
+    ///
+    /// # Errors
+    /// `Refused` if no responding host has a record of the service.
+    pub fn ensure_deployed(
+        &self,
+        observed: &Observed,
+        service: &ServiceName,
+    ) -> Result<(), CommandFailure> {
+        if !observed.lacks_service(service) {
+            return Ok(());
+        }
+        let (cluster, file) = (&observed.cluster.name, self.path.display());
+        let cause = format!("{service} of cluster {cluster} is not deployed");
+        let help = format!("run `sdtd deploy {file}`, or name another inventory with `-i FILE`");
+        let problem = Problem::new(ErrorCode::NothingDeployed, cause).with_help(help);
+        Err(CommandFailure::new(FailureKind::Refused, problem))
     }
 
     /// From now on, SIGTERM and SIGHUP stop the run gracefully, as the first Ctrl-C does. Until a

@@ -31,8 +31,8 @@ impl ServiceHandle {
     /// may be missing.
     ///
     /// # Errors
-    /// When there is no such service (`does` is for that message, as in "supports topics"), or
-    /// sdtd's own credentials for the cluster are unusable.
+    /// When there is no such service (`does` is for that message, as in "supports topics"), the
+    /// service is not deployed, or sdtd's own credentials for the cluster are unusable.
     pub fn find(
         run: &CommandRun,
         observed: &Observed,
@@ -52,6 +52,7 @@ impl ServiceHandle {
                 .and_then(|a| run.session.config.drivers.get(&a.driver))
                 .cloned();
             if let (Some(action), Some(driver)) = (action, driver) {
+                run.ensure_deployed(observed, service)?;
                 return Ok(Self {
                     service: service.clone(),
                     action,

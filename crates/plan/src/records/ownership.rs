@@ -221,7 +221,7 @@ pub fn taken_host_refusals(
 /// Returns another cluster with the same prefix on a host, if any; `None` if `cluster` has a record
 /// or ledger there.
 #[must_use]
-pub(crate) fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
+pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
     if facts.record.is_some() || facts.ledger.is_some() {
         return None;
     }
@@ -235,6 +235,6 @@ pub(crate) fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Opt
 #[must_use]
 pub(crate) fn help_for_taken_host(other: &str) -> String {
     format!(
-        "if this is that cluster, write `cluster: {other}` again: a cluster can't be renamed. Otherwise use other hosts, or destroy {other} first (`sdtd destroy` with its inventory); to run both on the same hosts, write `prefix: NAME` at the top of this inventory, and give its services their own `ports:`"
+        "if you mean that cluster, name its inventory with `-i FILE`, or write `cluster: {other}` again: a cluster can't be renamed. Otherwise use other hosts, or destroy {other} first (`sdtd destroy` with its inventory); to run both on the same hosts, write `prefix: NAME` at the top of this inventory, and give its services their own `ports:`"
     )
 }

@@ -12,10 +12,7 @@ pub async fn observe_connectors(session: &Session, observed: &Observed) -> Conne
     let mut all = ConnectorsByService::new();
     let services = observed.cluster.services.keys();
     for (service, folder) in session.config.catalog.folders_of(services) {
-        let mut records = observed.facts.values().flat_map(|host| &host.record);
-        if folder.descriptor.connectors.is_none()
-            || !records.any(|record| record.has_deployed(service.as_str()))
-        {
+        if folder.descriptor.connectors.is_none() || observed.lacks_service(service) {
             continue;
         }
 

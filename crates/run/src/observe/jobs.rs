@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use sdtd_facts::Facts;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
@@ -21,7 +20,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// stopped or unresponsive has a problem instead.
 pub async fn observe_jobs(session: &Session, observed: &Observed) -> JobsByEngine {
     let engines = observed.cluster.services.keys().filter(|name| {
-        session.config.catalog.job_agent_hook(name).is_some() && is_recorded(&observed.facts, name)
+        session.config.catalog.job_agent_hook(name).is_some() && !observed.lacks_service(name)
     });
     let queries = engines.map(async |engine| {
         let jobs = query_agent(session, observed, engine, async |agent| {
@@ -70,7 +69,7 @@ async fn query_agent<T>(
             .is_some_and(|host| host.is_unit_running(&instance.unit))
     });
     if !is_running {
-        let cause = format!("{engine} is not running");
+        let cause = format!("{engine} is not running on any host that answers");
         return Err(Problem::new(ErrorCode::JobAgentLost, cause));
     }
 
@@ -82,9 +81,4 @@ async fn query_agent<T>(
         let cause = format!("{engine} or its storage does not answer");
         Err(Problem::new(ErrorCode::JobAgentLost, cause))
     })
-}
-
-fn is_recorded(facts: &Facts, service: &ServiceName) -> bool {
-    let mut records = facts.values().filter_map(|host| host.record.as_ref());
-    records.any(|record| record.has_deployed(service.as_str()))
 }

@@ -33,10 +33,10 @@ use sdtd_model::id::HostName;
 use sdtd_plan::{
     add_recorded_replacements, choose_versions, clusters_to_ask_about, derive_missing_ledgers,
     earlier_names, facts_requests, rebuild_damaged_records, removal_facts_requests,
-    removed_extra_files, secrets_to_mask, taken_host_refusals,
+    removed_extra_files, secrets_to_mask,
 };
 
-use crate::error::{RunError, refuse_if_any};
+use crate::error::RunError;
 use crate::observed::Observed;
 use crate::session::Session;
 
@@ -74,7 +74,8 @@ pub async fn observe_all(session: &Session) -> Result<Observed, RunError> {
     if !observed.missing.is_empty() {
         return Err(report_unreachable_hosts(&session.events, &observed.missing));
     }
-    refuse_taken_hosts(observed)
+    observed.refuse_taken_hosts()?;
+    Ok(observed)
 }
 
 /// Observes the hosts of the inventory, of which a minority may be off.
@@ -105,7 +106,8 @@ pub async fn observe_majority(session: &Session) -> Result<Observed, RunError> {
         }
         return Err(failure);
     }
-    refuse_taken_hosts(observed)
+    observed.refuse_taken_hosts()?;
+    Ok(observed)
 }
 
 /// Returns advice for replacing a dead host that `rule` requires; `None` if no host is unreachable.
@@ -138,12 +140,6 @@ pub fn report_unreachable_hosts(events: &EventSink, failed: &[(HostName, HostErr
     } else {
         RunError::Unreachable(host_problems(failed))
     }
-}
-
-fn refuse_taken_hosts(observed: Observed) -> Result<Observed, RunError> {
-    let refusals = taken_host_refusals(&observed.cluster, &observed.facts);
-    refuse_if_any(refusals)?;
-    Ok(observed)
 }
 
 /// Collects the facts of the inventory's hosts, and resolves the versions that are not pinned.

@@ -17,7 +17,7 @@ use sdtd_monitor::{format_alerting_rules, format_grafana_dashboard};
 use sdtd_plan::{Diagram, current_exposures, find_topic_service, planned_memory_budgets};
 use sdtd_run::fleet::Fleet;
 use sdtd_run::observe::observe_reachable;
-use sdtd_run::{RunConfig, Session};
+use sdtd_run::{Observed, RunConfig, Session};
 use sdtd_traffic::parse_duration;
 
 use crate::cli::args::global::GlobalArgs;
@@ -218,7 +218,13 @@ async fn stay_connected(
     let path = opened.loaded.path.clone();
     let mut saved_at = modification_time(&path);
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
-    let connection = open_connection(&run).await;
+    let observed = observe_reachable(&run.session).await;
+    if let Err(error) = observed.refuse_taken_hosts() {
+        run.close().await;
+        return Err(CommandFailure::from(error).into());
+    }
+
+    let connection = open_connection(&run, &observed);
     if tokio::time::timeout(FIRST_SAMPLES_TIMEOUT, connection.collector.first_snapshot())
         .await
         .is_err()
@@ -239,7 +245,7 @@ async fn stay_connected(
                 "the dashboard keeps the previous inventory: {failure}"
             )),
         }
-        let connection = open_connection(&run).await;
+        let connection = open_connection(&run, &observe_reachable(&run.session).await);
         // The previous connection serves until the new one knows its rates, so that the charts have
         // no gap.
         connection.collector.snapshot_with_rates().await;
@@ -276,10 +282,9 @@ async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
     };
 }
 
-async fn open_connection(run: &CommandRun) -> ClusterConnection {
-    let observed = observe_reachable(&run.session).await;
+fn open_connection(run: &CommandRun, observed: &Observed) -> ClusterConnection {
     let session = &run.session;
-    let prober = create_deployed_prober(run, &observed);
+    let prober = create_deployed_prober(run, observed);
 
     let roles = prober.view.roles.iter().map(|role| &role.role);
     let scalable = roles.filter(|role| {
@@ -295,11 +300,11 @@ async fn open_connection(run: &CommandRun) -> ClusterConnection {
         .unwrap_or_default();
     drills.retain(|drill| session.inventory.drills && drill.fault != FaultSpec::Lose);
 
-    let budgets = planned_memory_budgets(session.plan_input(&observed)).into_iter();
+    let budgets = planned_memory_budgets(session.plan_input(observed)).into_iter();
     ClusterConnection {
-        collector: start_health_collector(run, &observed),
+        collector: start_health_collector(run, observed),
         peers: PeerDashboards::default(),
-        client: MessageService::find(run, &observed)
+        client: MessageService::find(run, observed)
             .inspect_err(|failure| debug!(%failure, "the dashboard shows no messages"))
             .ok()
             .map(|service| service.client),
@@ -312,7 +317,7 @@ async fn open_connection(run: &CommandRun) -> ClusterConnection {
             .map(|budget| (budget.host, budget.planned_mb))
             .collect(),
         diagram: Diagram::new(&observed.cluster, &session.config.catalog, &prober.view),
-        exposures: current_exposures(session.plan_input(&observed))
+        exposures: current_exposures(session.plan_input(observed))
             .inspect_err(|error| tracing::debug!(%error, "could not tell what is open"))
             .unwrap_or_default(),
         scalable_roles: scalable.map(ToString::to_string).collect(),

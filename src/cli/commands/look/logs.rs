@@ -45,8 +45,12 @@ const TAIL_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandResult {
     let run = begin_unlogged_run(&global.without_stragglers(), &args.inventory, "logs").await?;
     let mut observed = observe_reachable(&run.session).await;
-    let view = run.session.cluster_view(&observed);
+    if let Err(error) = observed.refuse_taken_hosts() {
+        run.close().await;
+        return Err(CommandFailure::from(error).into());
+    }
 
+    let view = run.session.cluster_view(&observed);
     let selection = InstanceSelection(args.only.clone());
     let wanted = view.members.iter().filter(|m| selection.includes(m));
     let jobs: Vec<ScriptJob> = wanted.map(|member| log_job(&view, member, args)).collect();

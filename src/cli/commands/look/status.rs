@@ -18,9 +18,9 @@ use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version, join_first};
 use sdtd_monitor::{Alert, AlertKind, examine_boards};
 use sdtd_plan::{
-    NewerVersion, damaged_file_notes, find_unfinished_restores, newer_versions,
+    NewerVersion, damaged_file_notes, find_unfinished_restores, newer_versions, owning_cluster,
     pending_addresses_note, recorded_finalization_notes, recorded_migration_notes,
-    removed_service_notes, support_warnings,
+    removed_service_notes, support_warnings, taken_host_refusals,
 };
 use sdtd_plan_model::InstanceView;
 use sdtd_run::exec::is_error_line;
@@ -118,7 +118,8 @@ struct StatusDocument<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     connectors: Vec<ConnectorRow>,
     unreachable: Vec<String>,
-    /// The problems of hosts that are reachable, but reject SSH authentication or sudo.
+    /// The problems of hosts that are reachable, but reject SSH authentication or sudo, or belong
+    /// to another cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     refused: Vec<Problem>,
     /// Notes on hosts that the inventory no longer lists.
@@ -217,6 +218,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     );
     let removed = removed_service_notes(input);
 
+    let taken = taken_host_refusals(&observed.cluster, &observed.facts);
     let damaged = damaged_file_notes(input);
     let groups = find_groups_beyond_end(run, &observed, &boards).await;
 
@@ -263,7 +265,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             versions: support_warnings(input),
             newer: newer_versions(input),
             unreachable,
-            refused,
+            refused: [refused, taken].concat(),
             leaving: leaving.into_iter().map(|note| note.cause).collect(),
             removed: removed.into_iter().map(|note| note.cause).collect(),
             unfinished: unfinished.into_iter().map(|note| note.cause).collect(),
@@ -290,6 +292,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         }
 
         let notes = [
+            taken,
             damaged,
             rows.iter().filter_map(|row| row.problem.clone()).collect(),
             blocked.notes,
@@ -418,6 +421,10 @@ fn summarize(
         return format!("{cluster} is not deployed.");
     }
 
+    if (observed.missing.iter()).any(|(_, error)| *error == HostError::SshMissing) {
+        return format!("{cluster}: {}.", HostError::SshMissing);
+    }
+
     let (silent, refusing): (Vec<_>, Vec<_>) =
         (observed.missing.iter()).partition(|(_, error)| error.is_out_of_reach());
     let names_of = |hosts: Vec<&(HostName, HostError)>| {
@@ -540,7 +547,11 @@ async fn instance_rows(prober: &Prober, observed: &Observed) -> Vec<InstanceRow>
         let error = failed.iter().find(|(host, _)| *host == member.id.host);
         let unit = facts
             .get(&member.id.host)
-            .map(|facts| facts.units.get(&member.unit).cloned())
+            .map(|facts| {
+                // Another cluster's units have the same names.
+                let is_taken = owning_cluster(&observed.cluster, facts).is_some();
+                facts.units.get(&member.unit).filter(|_| !is_taken).cloned()
+            })
             .ok_or(error.map_or("unreachable", |(_, error)| error.state_name()));
         rows.push(async move {
             let mut row = instance_row(prober, member, unit).await;

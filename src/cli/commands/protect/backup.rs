@@ -18,7 +18,7 @@ use sdtd_traffic::format_local_time;
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::inventory::open_inventory;
-use crate::cli::context::live_cluster::{begin_silent_run, create_store_prober};
+use crate::cli::context::live_cluster::{begin_silent_run, create_recorded_prober};
 use crate::cli::context::run::{CommandRun, begin_run};
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::{CommandResult, usage_error};
@@ -114,7 +114,7 @@ pub(crate) async fn back_up_cluster(
 ) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
     let observed = observe_majority(&run.session).await?;
     let destination = BackupFolder::open(&run.session, location)?;
-    let prober = create_store_prober(run, &observed);
+    let prober = create_recorded_prober(run, &observed);
     let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
     let backing_up = Box::pin(create_backup(
         &run.session,
@@ -143,7 +143,7 @@ async fn rehearse_backup(
 ) -> Result<(String, Vec<Problem>), CommandFailure> {
     let observed = observe_majority(&run.session).await?;
     let source = BackupFolder::open(&run.session, location)?;
-    let prober = create_store_prober(run, &observed);
+    let prober = create_recorded_prober(run, &observed);
     let restore = PreparedRestore::prepare(&run.session, prober, &source, &options.only).await?;
 
     let failed = run

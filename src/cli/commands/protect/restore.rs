@@ -23,7 +23,7 @@ use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::change::UNCHANGED_HEADLINE;
 use crate::cli::context::inventory::open_inventory;
-use crate::cli::context::live_cluster::create_store_prober;
+use crate::cli::context::live_cluster::create_recorded_prober;
 use crate::cli::context::operator::{ask_to_continue, confirm_by_name};
 use crate::cli::context::run::{CommandRun, begin_run};
 use crate::cli::context::unreachable::UnreachablePolicy;
@@ -99,7 +99,7 @@ async fn confirm_restore(
     }
 
     let source = BackupFolder::open(&run.session, &args.from)?;
-    let prober = create_store_prober(run, &observed);
+    let prober = create_recorded_prober(run, &observed);
     let only = args.only.iter().cloned().collect();
     let restore = PreparedRestore::prepare(&run.session, prober, &source, &only).await?;
 

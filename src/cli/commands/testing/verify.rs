@@ -29,13 +29,19 @@ pub(crate) async fn run_verify_command(global: &GlobalArgs, args: &VerifyArgs) -
     let run = begin_run(&brief, opened, "verify", UnreachablePolicy::OutOfReach).await?;
     let observed = match observe_majority(&run.session).await {
         Ok(observed) => observed,
-        Err(failure) => return Err(run.fail(failure, "some hosts did not answer").await),
+        Err(failure) => return Err(run.fail(failure, "nothing was verified").await),
     };
 
+    let view = run.session.cluster_view(&observed);
+    for member in &view.members {
+        if let Err(failure) = run.ensure_deployed(&observed, &member.id.service) {
+            let failure = failure.with_kind(FailureKind::Unverified);
+            return Err(run.fail(failure, "nothing was verified").await);
+        }
+    }
+
     run.events.emit_phase("verify");
-    let prober = run
-        .session
-        .create_prober(run.session.cluster_view(&observed));
+    let prober = run.session.create_prober(view);
     let missing = host_problems(&observed.missing);
     if !verify_cluster(&prober, &run.events).await || !missing.is_empty() {
         drop(prober);
