@@ -235,14 +235,30 @@ def hand_over_primary(server: Settings) -> None:
     if not os.environ.get("SDTD_PEERS"):
         return  # a single server
     until = time.monotonic() + 60
+    was_primary = False
     while ask_patroni(server, "GET", "/primary")[0] == 200:
+        was_primary = True
         status, answer = ask_patroni(server, "POST", "/switchover", {"leader": server["name"]})
         if status == 200:
-            return
+            break
         # Patroni needs some seconds to accept a standby that has just started.
         if time.monotonic() > until:
             sys.exit("no standby can take over: " + answer)
         time.sleep(2)
+
+    if was_primary:
+        wait_for_demotion(server)
+
+
+def wait_for_demotion(server: Settings) -> None:
+    """Waits up to 30 s until the former primary runs as a standby. A timeout is no error: the restart may be its repair.
+
+    Patroni responds to a switchover before its thread has started PostgreSQL again (`Ha.demote`). If Patroni is stopped
+    in between, that thread leaves a server with the old settings behind.
+    """
+    until = time.monotonic() + 30
+    while ask_patroni(server, "GET", "/replica")[0] != 200 and time.monotonic() < until:
+        time.sleep(0.5)
 
 
 def ask_patroni(server: Settings, method: str, path: str, content: Settings | None = None) -> tuple[int, str]:

@@ -8,7 +8,7 @@ import postgresql_control
 from postgresql_control import apply_shared_settings, drop_rejected, hand_over_primary, prepare_data_directory
 from standalone import format_parameters, quote_login
 
-IS_PRIMARY, SWITCH = "GET /primary", "POST /switchover"
+IS_PRIMARY, IS_STANDBY, SWITCH = "GET /primary", "GET /replica", "POST /switchover"
 
 
 @pytest.mark.parametrize(
@@ -17,10 +17,11 @@ IS_PRIMARY, SWITCH = "GET /primary", "POST /switchover"
         ("", [], []),
         ("h2 h3", [503], [IS_PRIMARY]),
         ("h2 h3", [0], [IS_PRIMARY]),
-        ("h2 h3", [200, 200], [IS_PRIMARY, SWITCH]),
-        ("h2 h3", [200, 412, 200, 200], [IS_PRIMARY, SWITCH] * 2),
+        ("h2 h3", [200, 200, 503, 200], [IS_PRIMARY, SWITCH, IS_STANDBY, IS_STANDBY]),
+        ("h2 h3", [200, 412, 200, 200, 200], [IS_PRIMARY, SWITCH] * 2 + [IS_STANDBY]),
+        ("h2 h3", [200, 503, 503, 200], [IS_PRIMARY, SWITCH, IS_PRIMARY, IS_STANDBY]),
     ],
-    ids=["single server", "standby", "Patroni is down", "primary", "no standby is ready at first"],
+    ids=["single server", "standby", "Patroni is down", "primary", "no standby is ready at first", "result is unknown"],
 )
 def test_a_standby_takes_over_only_from_a_primary(peers: str, statuses: list[int], expected: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     requests = []
