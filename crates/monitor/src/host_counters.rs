@@ -18,6 +18,7 @@ pub(crate) struct HostCounters {
     pub uptime: f64,
     pub cpu_count: f64,
     pub cpu_busy: f64,
+    pub cpu_nice: f64,
     pub cpu_total: f64,
     /// The CPU time that a container may use in each period; 0 or less without a limit.
     pub cgroup_quota: f64,
@@ -127,6 +128,7 @@ impl HostCounters {
                     (1..=8).map(|index| fields.number_at(index)).sum::<f64>() / TICKS_PER_SECOND;
                 let idle_and_iowait = fields.number_at(4) + fields.number_at(5);
                 self.cpu_busy = self.cpu_total - idle_and_iowait / TICKS_PER_SECOND;
+                self.cpu_nice = fields.number_at(2) / TICKS_PER_SECOND;
             }
             (["proc", "stat"], name) if name.starts_with("cpu") => self.cpu_count += 1.0,
             (["proc", "meminfo"], "MemTotal:") => self.memory_total = fields.number_at(1) * 1024.0,

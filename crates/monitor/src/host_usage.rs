@@ -14,6 +14,10 @@ use crate::host_counters::{DiskCounters, HostCounters};
 pub struct HostUsage {
     /// The busy fraction of all cores, or of the quota in a container that has one.
     pub cpu: f64,
+    /// The part of `cpu` that processes with a positive nice value spent in user mode; 0 under a
+    /// quota.
+    #[serde(skip)]
+    pub nice_cpu: f64,
     /// The number of cores that `cpu` refers to.
     pub cores: f64,
     /// The memory that is not available to new programs.
@@ -77,9 +81,10 @@ impl HostUsage {
     /// Computes the usage between two samples; `None` unless `after` is later.
     pub(crate) fn between(before: &HostCounters, after: &HostCounters) -> Option<Self> {
         let seconds = Some(after.uptime - before.uptime).filter(|seconds| *seconds > 0.0)?;
+        let cpu_seconds = (after.cpu_total - before.cpu_total).max(f64::EPSILON);
         let mut usage = Self {
-            cpu: (after.cpu_busy - before.cpu_busy)
-                / (after.cpu_total - before.cpu_total).max(f64::EPSILON),
+            cpu: (after.cpu_busy - before.cpu_busy) / cpu_seconds,
+            nice_cpu: (after.cpu_nice - before.cpu_nice) / cpu_seconds,
             cores: after.cpu_count,
             memory_used_bytes: (after.memory_total - after.memory_available) as u64,
             memory_total_bytes: after.memory_total as u64,
@@ -97,6 +102,7 @@ impl HostUsage {
         if after.cgroup_quota > 0.0 && after.cgroup_quota < after.cgroup_period * after.cpu_count {
             usage.cores = after.cgroup_quota / after.cgroup_period;
             usage.cpu = (after.cgroup_cpu - before.cgroup_cpu) / seconds / usage.cores;
+            usage.nice_cpu = 0.0;
         }
         usage.cpu = usage.cpu.clamp(0.0, 1.0);
 
@@ -217,6 +223,13 @@ mod tests {
             (ProcessState::Frozen, 0.5, 163_840)
         );
         assert_eq!(usage.units["web"].state, ProcessState::Down);
+    }
+
+    #[test]
+    fn nice_time_is_a_part_of_the_busy_time() {
+        let after = counters(2, "/proc/stat:cpu 200 300 0 100 200 0 0 0 0 0");
+        let usage = HostUsage::between(&counters(1, ""), &after).unwrap();
+        assert_eq!((usage.cpu, usage.nice_cpu), (1.0, 0.75));
     }
 
     #[test]

@@ -205,7 +205,9 @@ impl StepRecorder {
                 .hosts
                 .entry(host.name.clone())
                 .or_insert_with(|| usage.clone());
-            mean.cpu += (usage.cpu - mean.cpu) / *count;
+            // Niced work yields to the brokers, so it is no bottleneck. Java's class archives are
+            // made that way, a minute after a deploy.
+            mean.cpu += (usage.cpu - usage.nice_cpu - mean.cpu) / *count;
             mean.disk_busy += (usage.disk_busy - mean.disk_busy) / *count;
             mean.disk_write_bytes_per_s +=
                 (usage.disk_write_bytes_per_s - mean.disk_write_bytes_per_s) / *count;
