@@ -257,7 +257,32 @@ impl StepRecorder {
 
 #[cfg(test)]
 mod tests {
+    use sdtd_monitor::HostSnapshot;
+
     use super::*;
+
+    #[test]
+    fn mean_cpu_usage_excludes_nice_time() {
+        let mut recorder = StepRecorder::default();
+        let name: HostName = "pi1".parse().unwrap();
+
+        for (cpu, nice_cpu) in [(1.0, 0.75), (0.75, 0.0)] {
+            let mut snapshot = ClusterSnapshot::default();
+            snapshot.hosts.push(HostSnapshot {
+                name: name.clone(),
+                usage: Some(HostUsage {
+                    cpu,
+                    nice_cpu,
+                    ..HostUsage::default()
+                }),
+                cpu_history: Vec::new(),
+                usage_age: std::time::Duration::ZERO,
+            });
+            recorder.add_snapshot(&snapshot, "bench");
+        }
+
+        assert!((recorder.measurement.hosts[&name].cpu - 0.5).abs() < 1e-9);
+    }
 
     #[test]
     fn a_report_is_spread_over_the_seconds_that_it_covers() {
