@@ -98,7 +98,7 @@ pub(super) struct ShiftRestriction<'a> {
 /// can be moved.
 ///
 /// Moves are ranked by cost, then by whether they spread replicas over more racks, then by how
-/// unevenly the topic is spread, then by how well they balance the bytes.
+/// unevenly the topic is spread for its size, then by how well they balance the bytes.
 pub(super) fn best_shift(
     assignment: &AssignmentState<'_>,
     from: usize,
@@ -120,11 +120,13 @@ pub(super) fn best_shift(
         let topic = &assignment.of_topic[part.topic];
         let spreads_racks = assignment.shares_unit(n, from, Some(from))
             && !assignment.shares_unit(n, to, Some(from));
-        let topic_skew = i64::from(topic[to]) - i64::from(topic[from]);
+        // A ratio, since by their difference a large topic could win every move and leave none
+        // for a small one. `topic[from]` counts partition `n`, so it is not zero.
+        let topic_ratio_ppm = u64::from(topic[to] + 1) * 1_000_000 / u64::from(topic[from]);
         Some((
             cost,
             !spreads_racks,
-            topic_skew,
+            topic_ratio_ppm,
             part.given.bytes.abs_diff(ideal),
             n,
         ))

@@ -398,6 +398,42 @@ fn lines(outcome: &AssignmentOutcome) -> Vec<String> {
     outcome.moves.iter().map(line).collect()
 }
 
+/// Returns a topic whose replicas are assigned round-robin to the brokers 1 to 3.
+fn round_robin_topic(name: &str, partitions: i32, replication: i32) -> Vec<AssignedPartition> {
+    let assigned = |index| {
+        let replicas: Vec<i32> = (index..index + replication).map(|n| n % 3 + 1).collect();
+        AssignedPartition {
+            topic: name.to_owned(),
+            ..partition(index, &replicas, replicas.len())
+        }
+    };
+    (0..partitions).map(assigned).collect()
+}
+
+#[test]
+fn new_brokers_get_replicas_of_a_small_topic_beside_a_large_one() {
+    let mut unspread = Vec::new();
+    for broker_count in 4..=6 {
+        let brokers = cluster(1..=broker_count, &[]);
+        for large_partitions in [10, 25, 50, 200] {
+            for (partitions, replication) in [(broker_count, 1), (12, 1), (3, 2), (2, 3), (6, 3)] {
+                let mut before = round_robin_topic("__consumer_offsets", large_partitions, 3);
+                before.extend(round_robin_topic("notes", partitions, replication));
+
+                let outcome = assign_replicas(&brokers, &before, AssignmentGoal::Balance).unwrap();
+
+                let mut notes = after(&before, &outcome);
+                notes.retain(|partition| partition.topic == "notes");
+                let loads = loads(&brokers, &notes);
+                if loads.contains(&0) {
+                    unspread.push(format!("{loads:?} beside {large_partitions} partitions"));
+                }
+            }
+        }
+    }
+    assert!(unspread.is_empty(), "{unspread:#?}");
+}
+
 #[test]
 fn leader_stays_and_new_replica_takes_position_of_removed_one() {
     let before = [
