@@ -14,8 +14,13 @@ use crate::support::lab::quorum::{
 use crate::support::lab::{HOSTS, Lab};
 use crate::support::load::{Load, SESSION_TIMEOUT_MS, assert_pause_within};
 
-const INITIAL_SERVICES: &str =
-    "services:\n  zookeeper: { servers: 1 } # one is enough\n  kafka: { brokers: 1 }\n";
+/// The first broker holds sole replicas, so writes pause for its whole restart. Class archives are
+/// off, since the other hosts would dump theirs just then and take half of that broker's CPU time:
+/// lab hosts share their cores, and `nice` has no effect across their cgroups.
+const INITIAL_SERVICES: &str = "services:
+  zookeeper: { jvm: [-Xshare:off], servers: 1 } # one is enough
+  kafka: { jvm: [-Xshare:off], brokers: 1 }
+";
 
 /// One server and one broker become three and five; then there are three brokers again.
 pub fn a_cluster_grows_and_shrinks_under_load(lab: &mut Lab) {
