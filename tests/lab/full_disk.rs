@@ -51,9 +51,9 @@ pub fn a_full_disk_stops_only_its_own_host(lab: &mut Lab) {
             SMALL_DISK_HOST,
             "ls -A /opt/sdtd/store && rm /opt/sdtd/filler",
         );
-        let has_only_java = store.lines().all(|name| name.starts_with("java-"));
+        let precedes_kafka = |name: &str| name.starts_with("java-") || name.starts_with("ecj-");
         assert!(
-            has_only_java,
+            store.lines().all(precedes_kafka),
             "the store has a partly unpacked package: {store}"
         );
     }

@@ -52,7 +52,8 @@ pub fn a_damaged_package_is_sent_again(lab: &mut Lab) {
         .keys()
         .map(String::as_str)
         .collect();
-    assert_eq!(checksums.len(), 3, "{checksums:?}");
+    // Java, ecj, ZooKeeper and Kafka.
+    assert_eq!(checksums.len(), 4, "{checksums:?}");
 
     for (host, size) in [("pi1", "1M"), ("pi3", "200M")] {
         for checksum in &checksums {
