@@ -1,5 +1,6 @@
 #!/bin/sh
-# Checks for corrupt SSTables and broken indexes: exit 0 if there are none, 2 if there are, 1 if the server can't be queried.
+# Checks for corrupt SSTables, token collisions and broken indexes: exit 0 if there are none, 2 if there are, 1 if the server
+# can't be queried.
 
 # Cassandra reports a corrupt SSTable only in its log. The log entry counts for as long as that SSTable exists.
 log=$(sed -n 's:.*<file>\(.*\)</file>.*:\1:p' "$SDTD_CONFIG/logback.xml")
@@ -11,6 +12,19 @@ if [ -n "$corrupt" ]; then
     table=$(printf '%s\n' "$corrupt" | sed 's:.*/\([^/]*\)/\([^/]*\)-[0-9a-f]*/[^/]*$:\1.\2:')
     echo "an SSTable of $table is corrupt: $corrupt. \`sdtd deploy --reinitialize $SDTD_INSTANCE\` copies this server's data" \
         "from the other replicas. Without any, \`DROP TABLE $table\`, and restore a backup"
+    exit 2
+fi
+
+# Of two servers with the same tokens, the one that started last owns them. The other stays NORMAL, but is no replica.
+tokens=$(perl "$SDTD_CONFIG/cql.pl" "$SDTD_ADDRESS" ONE \
+    "select json tokens from system.local" "select json peer, tokens from system.peers_v2") || exit 1
+owner=$(printf '%s\n' "$tokens" | awk -F '"' '
+    NR == 1 { for (i = 4; i < NF; i += 2) own[$i] = 1; next }
+    { for (i = 8; i < NF; i += 2) if ($i in own) { print $4; exit } }')
+# A server that this one has replaced has the same tokens too, but no longer runs.
+if [ -n "$owner" ] && perl "$SDTD_CONFIG/is-listening.pl" "$owner" "$SDTD_PORT_PEER"; then
+    echo "this server has the same tokens as $owner, so only one of the two gets rows." \
+        "To repair that, see \"If two servers have the same tokens\" in docs/services/cassandra.md"
     exit 2
 fi
 

@@ -6,10 +6,23 @@ accepts_clients() { cql "$1" ONE "select bootstrapped from system.local" >/dev/n
 accepts_servers() { perl "$SDTD_CONFIG/is-listening.pl" "$1" "$SDTD_PORT_PEER"; }
 address_of() { getent ahostsv4 "$1" | awk '{ print $1; exit }'; }
 
-seeds=$(sed -n 's/^seeds=//p' "$SDTD_CONFIG/seeds.properties")
-case ,$seeds, in
-    *",$SDTD_ADDRESS:$SDTD_PORT_PEER,"*) [ -n "$SDTD_JOINS" ] || exit 0 ;;
-esac
+# Prints a seed's 16 tokens (`num_tokens`). The seeds take turns, at equal distances on Murmur3's ring of 2^64 tokens.
+print_tokens() { # POSITION (from 1), SEED_COUNT
+    stride=$((1 << 60))
+    half_gap=$((stride / (2 * $2)))
+    for index in $(seq -8 7); do
+        echo $((index * stride + (2 * $1 - 1) * half_gap))
+    done | paste -s -d , -
+}
+
+seeds=$(sed -n 's/^seeds=//p' "$SDTD_CONFIG/seeds.properties" | tr ',' '\n')
+position=$(echo "$seeds" | grep -nxF -e "$SDTD_ADDRESS:$SDTD_PORT_PEER" | cut -d : -f 1)
+if [ -n "$position" ] && [ -z "$SDTD_JOINS" ]; then
+    # Cassandra's token allocator is deterministic: two seeds that see the same ring would choose the same tokens.
+    print_tokens "$position" "$(echo "$seeds" | grep -c .)" >"$SDTD_DATA/initial-tokens" &&
+        sync "$SDTD_DATA/initial-tokens" "$SDTD_DATA"
+    exit
+fi
 # A single server has no peer to bootstrap from, so it starts empty if it lost its data.
 [ -n "$SDTD_PEERS" ] || exit 0
 

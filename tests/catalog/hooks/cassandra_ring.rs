@@ -108,6 +108,49 @@ fn a_server_streams_its_data_unless_it_starts_a_new_cluster() {
 }
 
 #[test]
+fn the_seeds_of_a_new_cluster_get_evenly_spaced_tokens() {
+    for shell in installed_shells() {
+        for count in 1..=3_u8 {
+            let seeds: Vec<String> = (1..=count).map(|n| format!("10.0.0.{n}:7000")).collect();
+            let seeds = format!("seeds={}\n", seeds.join(","));
+            let mut ring: Vec<i64> = Vec::new();
+            for own in 1..=count {
+                let host = set_up_server(&shell, &own.to_string(), ["", "", ""]);
+                host.write("config/seeds.properties", &seeds);
+                assert_eq!(host.run("cassandra/hooks/join.sh").0, Some(0), "{shell:?}");
+                for token in host.read("data/initial-tokens").trim().split(',') {
+                    ring.push(token.parse().expect("a token is a 64-bit integer"));
+                }
+            }
+
+            ring.sort_unstable();
+            assert_eq!(ring.len(), 16 * usize::from(count), "{shell:?}");
+            let gap = (1 << 60) / i64::from(count);
+            let is_even = |pair: &[i64]| (pair[1] - pair[0]).abs_diff(gap) < 10;
+            assert!(ring.windows(2).all(is_even), "{shell:?}: {ring:?}");
+        }
+    }
+}
+
+#[test]
+fn a_token_collision_is_reported() {
+    let perl = r#"case $* in *is-listening*) [ "$2" = "$UP" ] ;; *tokens*)
+        echo '{"tokens": ["-5", "7"]}'
+        echo '{"peer": "10.0.0.2", "tokens": null}'
+        echo '{"peer": "10.0.0.3", "tokens": ["5", "'$TOKEN'"]}' ;;
+    esac"#;
+    for shell in installed_shells() {
+        for (token, up, code) in [("77", "3", 0), ("7", "3", 2), ("7", "", 0)] {
+            let host = set_up_server(&shell, "1", ["2 3", up, ""]).with_env("TOKEN", token);
+            host.write_program("perl", perl);
+            let (exit_code, last_line) = host.run("cassandra/hooks/data.sh");
+            assert_eq!(exit_code, Some(code), "{shell:?}: {last_line}");
+            assert_eq!(last_line.contains("same tokens as 10.0.0.3"), code == 2);
+        }
+    }
+}
+
+#[test]
 fn a_server_does_not_wait_for_one_that_never_starts() {
     for shell in installed_shells() {
         let host = set_up_server(&shell, "4", ["1 2 3", "1 2", "1 2"]).with_env("SDTD_JOINS", "1");
