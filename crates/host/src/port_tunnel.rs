@@ -207,10 +207,11 @@ mod tests {
                 .expect("an answer");
             control
         };
-        let (client, control) = tokio::join!(IdleMasterClient::connect(&socket), master);
+        let (client, mut control) = tokio::join!(IdleMasterClient::connect(&socket), master);
         let client = client.expect("a greeting");
         assert!(client.is_open());
-        drop(control);
+        // A drop sends no EOF while a parallel test's child, between fork and exec, has the socket.
+        control.shutdown().await.expect("an EOF");
         assert!(!client.is_open());
     }
 }
