@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_facts::{FileFact, HostFacts};
+use sdtd_facts::{FileFact, HostFacts, PathClaim};
 use sdtd_model::id::CpuArchitecture;
 use sdtd_plan::{HostPaths, interrupted_moves};
 use sdtd_plan_model::ServiceChange;
 
+use crate::support::simulator::commands::run_lifecycle_command;
 use crate::support::simulator::records::read;
 use crate::support::simulator::{Simulator, with_paused_time};
 
@@ -70,4 +71,40 @@ fn a_hosted_dashboard_follows_the_version_of_sdtd() {
             });
         });
     }
+}
+
+#[test]
+fn a_file_that_only_an_earlier_version_wrote_is_removed_and_a_rollback_restores_it() {
+    const OBSOLETE: &str = "/etc/zookeeper/backup.pl";
+    const FOREIGN: &str = "/etc/zookeeper/notes.txt";
+    let script = FileFact {
+        text: "#!/usr/bin/perl\n".to_owned(),
+        mode: "0755".to_owned(),
+        owner: "root".to_owned(),
+    };
+    let read_file = |simulator: &Simulator, path: &str| {
+        let world = simulator.world.lock().unwrap();
+        world.hosts["a"].files.get(path).cloned()
+    };
+
+    with_paused_time(async {
+        let mut simulator = Simulator::new();
+        simulator.inventory =
+            "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { zookeeper: { servers: 1 } }".into();
+        simulator.deploy().await.unwrap();
+        simulator.edit_host("a", |host| {
+            let ledger = host.files.get_mut("/var/lib/sdtd/c/ledger").unwrap();
+            ledger.text += &PathClaim::File.ledger_line(OBSOLETE);
+            host.files.insert(OBSOLETE.to_owned(), script.clone());
+            host.files.insert(FOREIGN.to_owned(), script.clone());
+        });
+
+        simulator.deploy().await.unwrap();
+        assert_eq!(read_file(&simulator, OBSOLETE), None);
+        assert!(read_file(&simulator, FOREIGN).is_some());
+        simulator.assert_converged().await;
+
+        let output = run_lifecycle_command(&mut simulator, &["rollback"]).await;
+        assert_eq!(read_file(&simulator, OBSOLETE), Some(script), "{output}");
+    });
 }

@@ -81,9 +81,7 @@ pub use operations::host_fixes::{plan_fixes, plan_sudoers_rules};
 pub use operations::jobs::plan_job_action;
 pub use operations::maintenance::{plan_start_host, plan_stop_host, plan_stops};
 pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, plan_stop};
-pub use packages::extra_files::{
-    AddedPackageRequests, added_package_requests, removed_extra_files,
-};
+pub use packages::extra_files::{AddedPackageRequests, added_package_requests};
 pub use packages::relay_chains::{RelayChain, plan_relay_chains};
 pub use packages::{
     AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers, apt_packages,
@@ -98,6 +96,7 @@ pub use planning_context::planned_placement;
 pub use records::damaged_files::rebuild_damaged_records;
 pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
+pub use records::obsolete_files::unqueried_config_files;
 pub use records::ownership::{derive_missing_ledgers, owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
 pub use records::removed_services::{removal_facts_requests, removed_service_notes};

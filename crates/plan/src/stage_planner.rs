@@ -22,7 +22,8 @@ use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
 use crate::input::{PackageTrees, PlanError, PlanInput, refuse_if_any};
 use crate::operations::clean_up::{
-    FinalRecordUpdate, push_final_records, push_move_record_removal, push_unused_package_removal,
+    FinalRecordUpdate, push_final_records, push_move_record_removal, push_unused_file_removal,
+    push_unused_package_removal,
 };
 use crate::operations::data_lists::{DataFolderLists, push_data_folder_records};
 use crate::operations::destroy::{DataRemoval, push_leaving_host_cleanup, removal_batch};
@@ -46,6 +47,7 @@ use crate::planning_context::desired_instances;
 use crate::records::footprints::FootprintSource;
 use crate::records::host_records::{RecordContents, StageBoundary, new_records};
 use crate::records::missing_data;
+use crate::records::obsolete_files::{ObsoleteFiles, find_obsolete_files};
 use crate::records::previous_state::{self, PreviousHostState};
 use crate::records::removed_services::find_removed_services;
 use crate::records::unlisted_topics::topic_keys_to_record;
@@ -153,6 +155,13 @@ pub(super) fn plan_stage(
         previous_state::restore_previous_state(context, &mut desired);
     }
 
+    // A rollback's files are not rendered from the inventory, so they may refer to any other file.
+    let obsolete_files = if stage.is_final() && !input.options.is_rollback {
+        find_obsolete_files(context, &desired, &leaving)
+    } else {
+        ObsoleteFiles::new()
+    };
+
     let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
     if input.options.is_rollback && input.options.instances_to_roll_back.is_empty() {
         refused.extend(previous_state::irreversible_change_refusals(
@@ -187,6 +196,7 @@ pub(super) fn plan_stage(
         roles: &roles,
         desired: &desired,
         leaving: &leaving,
+        obsolete_files: &obsolete_files,
         trees,
         is_relocated: is_relocated(input),
     };
@@ -264,6 +274,7 @@ fn stage_waves(
         found.push(resource_change_operation(input));
         push_move_record_removal(stage, &mut found);
         push_leaving_host_cleanup(leaving_host_cleanup(input), &mut found);
+        push_unused_file_removal(stage, &mut found);
         push_unused_package_removal(stage, &previous, &mut found);
     }
 
@@ -376,7 +387,12 @@ fn push_rollback_state(
         return BTreeMap::new();
     }
 
-    let previous = previous_state::states_to_keep(stage.context, stage.desired, stage.trees);
+    let previous = previous_state::states_to_keep(
+        stage.context,
+        stage.desired,
+        stage.obsolete_files,
+        stage.trees,
+    );
     push_rollback_state_saving(stage, &previous, found);
     previous
 }

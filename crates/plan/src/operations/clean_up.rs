@@ -1,5 +1,5 @@
 //! Cleans up once everything runs: the records of moves, of hosts and members that left, and the
-//! packages that nothing uses.
+//! files and packages that nothing uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,6 +99,20 @@ pub(crate) fn push_final_records(
         batches.extend(found.batch_on(name, steps));
     }
     push_final_operation(OperationKind::UpdateLastRecords, title, batches, found);
+}
+
+/// Adds the operation that deletes the configuration files which no instance uses any more.
+pub(crate) fn push_unused_file_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
+    let mut batches = Vec::new();
+    for (name, files) in stage.obsolete_files {
+        let mut steps = StepCollector::default();
+        let removals = files.keys().map(|path| Step::remove((*path).clone()));
+        steps.steps.extend(removals);
+        batches.extend(found.batch_on(name, steps));
+    }
+
+    let kind = OperationKind::RemoveObsoleteFiles;
+    push_final_operation(kind, "remove unused files", batches, found);
 }
 
 /// Adds the operation that deletes the packages which neither this cluster, nor a rollback, nor

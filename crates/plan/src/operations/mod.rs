@@ -150,6 +150,8 @@ pub(crate) enum OperationKind {
     NarrowFirewall,
     /// Delete secrets on hosts that need not keep them.
     RemoveUnneededSecrets,
+    /// Delete configuration files that no instance uses.
+    RemoveObsoleteFiles,
     /// Delete packages that nothing uses.
     RemoveUnusedPackages,
     /// Remove the cluster from the hosts of the inventory.
@@ -205,6 +207,7 @@ impl OperationKind {
             | Self::UpdateLastRecords
             | Self::NarrowFirewall
             | Self::RemoveUnneededSecrets
+            | Self::RemoveObsoleteFiles
             | Self::RemoveUnusedPackages
             | Self::RemoveCluster => PlanSection::Cluster,
             _ => PlanSection::Roles,

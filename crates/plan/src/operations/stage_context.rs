@@ -8,6 +8,7 @@ use sdtd_plan_model::{Batch, RoleMoves, RoleRef, Step, UnitChange, Wave};
 use crate::desired::DesiredInstance;
 use crate::input::{PackageTrees, PlanInput};
 use crate::placement::scaling_stages::ScalingStage;
+use crate::records::obsolete_files::ObsoleteFiles;
 use crate::render::context::RenderContext;
 
 use super::{Dependency, Operation, OperationKind};
@@ -26,6 +27,8 @@ pub struct StageContext<'a> {
     pub desired: &'a [DesiredInstance],
     /// The instances that exist now and leave.
     pub leaving: &'a [DesiredInstance],
+    /// The configuration files that the stage removes.
+    pub obsolete_files: &'a ObsoleteFiles<'a>,
     /// The package that each host runs each service from.
     pub trees: &'a PackageTrees,
     /// Whether the cluster has moved to another network, and all its instances are stopped.

@@ -9,7 +9,7 @@
 //!    paths of all, which restarts every instance that uses one of them.
 //! 4. The jars and the Python requirements of jobs are separate packages, named in the same way.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_catalog::{Catalog, DynamicKeys};
@@ -132,45 +132,6 @@ fn extra_files_folder(catalog: &Catalog, service: &ServiceName, paths: &HostPath
         "{}/files/",
         paths.config_folder(catalog.host_folder_name(service))
     )
-}
-
-/// Returns by host the added text files that the inventory no longer has, and so the facts lack.
-///
-/// Hosts are queried for these files, to remove them or to restore them in a rollback.
-#[must_use]
-pub fn removed_extra_files(
-    cluster: &Cluster,
-    catalog: &Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
-) -> BTreeMap<HostName, BTreeSet<String>> {
-    let mut removed = BTreeMap::new();
-    for (name, host) in cluster.listed_hosts() {
-        let Some(facts) = facts.get(name) else {
-            continue;
-        };
-        let paths = HostPaths::new(cluster, host);
-        let folders = cluster
-            .services
-            .keys()
-            .map(|service| extra_files_folder(catalog, service, &paths));
-        let folders: Vec<String> = folders.collect();
-
-        // The record lists the desired files; the ledger also lists those that an interrupted run
-        // left.
-        let recorded = facts.record.iter().flat_map(|record| &record.owns);
-        let recorded_paths = facts.ledger.iter().flat_map(|ledger| ledger.paths.keys());
-        let recorded = recorded.chain(recorded_paths);
-
-        let paths: BTreeSet<String> = recorded
-            .filter(|path| folders.iter().any(|folder| path.starts_with(folder)))
-            .filter(|path| !facts.files.contains_key(*path))
-            .cloned()
-            .collect();
-        if !paths.is_empty() {
-            removed.insert(name.clone(), paths);
-        }
-    }
-    removed
 }
 
 /// Returns the added text files that a rollback brings back. `before` has the texts by path.

@@ -6,7 +6,7 @@
 //! - The record (`host_records.rs`) has instances, numbers, versions and fixed values. It also
 //!   shows what has left the inventory: `footprints.rs`, `removed_services.rs`,
 //!   `unlisted_topics.rs`.
-//! - The ledger lists what sdtd may remove (`ownership.rs`).
+//! - The ledger lists what sdtd may remove (`ownership.rs`), such as `obsolete_files.rs`.
 //! - Other files have the state for a rollback (`previous_state.rs`), the folders that held data
 //!   (`missing_data.rs`), and the restores that have not ended (`unfinished_restores.rs`).
 //!
@@ -19,6 +19,7 @@ pub(crate) mod drift;
 pub(crate) mod footprints;
 pub(crate) mod host_records;
 pub(crate) mod missing_data;
+pub(crate) mod obsolete_files;
 pub(crate) mod ownership;
 pub(crate) mod predicted_facts;
 pub(crate) mod previous_state;

@@ -7,24 +7,25 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_facts::{Facts, HostFacts};
+use sdtd_facts::{Facts, FileFact, HostFacts};
 use sdtd_inventory::Cluster;
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 
-use crate::desired::DesiredInstance;
 use crate::desired::config_fingerprint::config_fingerprint;
 use crate::desired::damage::{is_damaged, is_deployed_as_desired};
 use crate::desired::initialized_data::InitializedData;
-use crate::hosts::paths::HostPaths;
+use crate::desired::{DesiredFile, DesiredInstance, sdtd_file};
+use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::{PackageTrees, PlanInput};
 use crate::packages;
 use crate::packages::extra_files::{obsolete_extra_files, restored_extra_files};
 use crate::render::context::RenderContext;
 use crate::transitions::finalization::pinned_keys;
 
+use super::obsolete_files::ObsoleteFiles;
 use super::removed_services::is_deployed;
 
 /// The first line of the file with the previous state.
@@ -46,6 +47,8 @@ pub struct PreviousHostState {
     target: String,
     /// The earlier texts of changed files, by path.
     files: BTreeMap<String, String>,
+    /// The modes of those among `files` that the change removed as obsolete, by path.
+    removed: BTreeMap<String, String>,
     /// The earlier targets of changed links, by path.
     links: BTreeMap<String, String>,
     /// The services that the change added, each with the hash of the state it led to on all hosts.
@@ -83,6 +86,11 @@ impl PreviousHostState {
                         read.added.insert(name, hash.to_owned());
                     }
                 }
+                Some(("removed", both)) => {
+                    if let Some((mode, path)) = both.split_once(' ') {
+                        read.removed.insert(path.to_owned(), mode.to_owned());
+                    }
+                }
                 Some(("file", path)) => {
                     read.files.insert(path.to_owned(), String::new());
                     file = Some(path.to_owned());
@@ -103,6 +111,9 @@ impl PreviousHostState {
         }
         for (path, to) in &self.links {
             text += &format!("link {path} {to}\n");
+        }
+        for (path, mode) in &self.removed {
+            text += &format!("removed {mode} {path}\n");
         }
         for (path, old) in &self.files {
             text += &format!("file {path}\n");
@@ -149,9 +160,34 @@ impl PreviousHostState {
     fn merge_if_same_change(mut self, earlier: &Self) -> Self {
         if earlier.target == self.target {
             self.files.extend(earlier.files.clone());
+            self.removed.extend(earlier.removed.clone());
             self.links.extend(earlier.links.clone());
         }
         self
+    }
+
+    /// Saves a file that the change removes, unless a power cut has left NULs in the file.
+    fn save_removed_file(&mut self, path: &str, file: &FileFact) {
+        if !file.text.contains('\0') {
+            self.files.insert(path.to_owned(), file.text.clone());
+            self.removed.insert(path.to_owned(), file.mode.clone());
+        }
+    }
+
+    /// Returns the files that the change removed from a configuration folder, and `instance` lacks.
+    fn removed_files(&self, folder: &str, instance: &DesiredInstance) -> Vec<DesiredFile> {
+        let is_missing = |path: &String| !instance.files.iter().any(|file| &file.path == path);
+        self.removed
+            .iter()
+            .filter(|(path, _)| is_within(path, folder) && is_missing(path))
+            .filter_map(|(path, mode)| {
+                Some(DesiredFile {
+                    mode: mode.clone(),
+                    is_internal: false,
+                    ..sdtd_file(path.clone(), self.files.get(path)?.clone())
+                })
+            })
+            .collect()
     }
 }
 
@@ -171,6 +207,7 @@ pub(crate) fn read_previous_state(
 pub(crate) fn states_to_keep(
     context: &RenderContext<'_>,
     desired: &[DesiredInstance],
+    obsolete_files: &ObsoleteFiles<'_>,
     trees: &PackageTrees,
 ) -> BTreeMap<HostName, PreviousHostState> {
     let cluster = context.cluster;
@@ -224,6 +261,9 @@ pub(crate) fn states_to_keep(
             for (path, text) in obsolete_extra_files(context.catalog, &paths, instance, facts) {
                 now.files.insert(path.clone(), text.clone());
             }
+        }
+        for (path, file) in obsolete_files.get(name).into_iter().flatten() {
+            now.save_removed_file(path, file);
         }
         for (path, to) in &links {
             if let Some(old) = facts.links.get(path).filter(|old| *old != to) {
@@ -290,7 +330,7 @@ pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Probl
 /// Replaces the contents of the desired files with those from before the last change, or else with
 /// their current contents.
 ///
-/// It also brings back added files that were removed. Certificates stay as they are.
+/// It also brings back the files that were removed. Certificates stay as they are.
 pub(crate) fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
     for instance in desired {
         let Some(facts) = context.facts.get(&instance.member.id.host) else {
@@ -302,6 +342,11 @@ pub(crate) fn restore_previous_state(context: &RenderContext<'_>, desired: &mut 
 
         let restored = restored_extra_files(context.catalog, &paths, instance, &previous.files);
         instance.files.extend(restored);
+        let folder_name = context
+            .catalog
+            .host_folder_name(&instance.member.id.service);
+        let removed = previous.removed_files(&paths.config_folder(folder_name), instance);
+        instance.files.extend(removed);
         for file in instance.files.iter_mut().chain([&mut instance.unit]) {
             let present = facts.files.get(&file.path).map(|now| &now.text);
             if let Some(text) = previous.files.get(&file.path).or(present) {
@@ -470,6 +515,7 @@ mod tests {
         PreviousHostState {
             target: target.to_owned(),
             files: BTreeMap::from([("/etc/a".to_owned(), file.to_owned())]),
+            removed: BTreeMap::from([("/etc/a".to_owned(), "0755".to_owned())]),
             links: BTreeMap::from([("/opt/a".to_owned(), "/store/a-1-x".to_owned())]),
             added: BTreeMap::new(),
         }
@@ -506,9 +552,8 @@ mod tests {
             assert_eq!(PreviousHostState::parse(&state.to_text()), state);
         }
         let earlier_format = "target t\nlink /opt/a /store/a-1-x\nfile /etc/a\n|a=1\n";
-        assert_eq!(
-            PreviousHostState::parse(earlier_format),
-            previous("t", "a=1\n")
-        );
+        let mut expected = previous("t", "a=1\n");
+        expected.removed.clear();
+        assert_eq!(PreviousHostState::parse(earlier_format), expected);
     }
 }

@@ -33,7 +33,7 @@ use sdtd_model::id::HostName;
 use sdtd_plan::{
     add_recorded_replacements, choose_versions, clusters_to_ask_about, derive_missing_ledgers,
     earlier_names, facts_requests, rebuild_damaged_records, removal_facts_requests,
-    removed_extra_files, secrets_to_mask,
+    secrets_to_mask, unqueried_config_files,
 };
 
 use crate::error::RunError;
@@ -172,7 +172,7 @@ async fn observe_listed_hosts(session: &Session) -> Observed {
 async fn add_facts_of_transitions(session: &Session, observed: &mut Observed) {
     let catalog = &session.config.catalog;
     let variants = clusters_to_ask_about(&observed.cluster, catalog, &observed.facts);
-    let removed_files = removed_extra_files(&observed.cluster, catalog, &observed.facts);
+    let removed_files = unqueried_config_files(&observed.cluster, catalog, &observed.facts);
     let removed_services = removal_facts_requests(session.plan_input(observed));
     let names = earlier_names(session.plan_input(observed));
     // The usual case: return before the requests are computed again.
