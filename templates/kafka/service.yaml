@@ -3,7 +3,7 @@ description: stores streams of messages for producers and consumers
 suggested: true
 variants:
   kraft: { description: the same with its own controllers (KRaft) instead of ZooKeeper, settings: { mode: kraft } }
-needs: [java, ecj, { service: zookeeper, when: { mode: &zookeeper [zookeeper, controllers-beside, both, brokers-moved] } }]
+needs: [java, ecj, { service: zookeeper, when: { mode: &zookeeper [zookeeper, controllers-beside, brokers-registered, both, brokers-moved] } }]
 versions:
   # The tools' main classes moved from the Scala core to a jar of their own, one after the other.
   # Which version may follow which: https://kafka.apache.org/39/getting-started/upgrade
@@ -255,7 +255,11 @@ settings:
         through:
           # Controllers run and wait for the brokers.
           - { value: controllers-beside }
-          # Brokers register with the controllers. Once all have, the controllers take over, and dual-write to ZooKeeper.
+          # Brokers register with the controllers, which must not take over while the last broker rejoins the ISRs: a leader
+          # drops its AlterPartition request in flight (NodeToControllerRequestThread.maybeResetNetworkClient), and then changes
+          # no ISR until it restarts.
+          - { value: brokers-registered, before_next: [{ driver: kafka/replication }], undo_to: zookeeper }
+          # The controllers take over, and dual-write to ZooKeeper.
           - { value: both, before_next: &moved [{ exec: { hook: hooks/moved.sh, within: 60 } }], undo_to: zookeeper }
           # Brokers run in KRaft mode, and no longer use ZooKeeper.
           - { value: brokers-moved, before_next: *moved }
@@ -271,7 +275,7 @@ settings:
     help: the cluster's id, generated at the first deployment if not given; can't change afterwards
     fixed: true
     discovered_by: kafka/cluster-id
-    when: { mode: &controllers [kraft, controllers-beside, both, brokers-moved] }
+    when: { mode: &controllers [kraft, controllers-beside, brokers-registered, both, brokers-moved] }
   first_id:
     type: integer
     help: the id of the first broker at the first deployment; the others get the next numbers
