@@ -9,8 +9,8 @@ def median(values):
     return statistics.median(values)
 
 
-def spread(values, unit="s"):
-    return f"{median(values):.2f} {unit} ({min(values):.2f} to {max(values):.2f})"
+def spread(values, unit="s", digits=2):
+    return f"{median(values):.{digits}f} {unit} ({min(values):.{digits}f} to {max(values):.{digits}f})"
 
 
 class Table:
