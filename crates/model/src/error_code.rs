@@ -634,6 +634,11 @@ error_codes! {
         cause: "The setting has an intermediate value: the migration was interrupted, or is not finalized.",
         remedy: "`sdtd migrate NAME` continues, `--finalize` ends it for good, `--undo` goes back.",
     }
+    MigrationMayStall "SDTD-MIGRATION-03" {
+        title: "A migration can stall",
+        cause: "The service has a known fault, by which a member can stop working properly during the migration. The run then waits in vain.",
+        remedy: "Nothing, as long as the run makes progress. Otherwise do what the message says.",
+    }
 
     NoPreviousState "SDTD-ROLLBACK-01" {
         title: "There is no earlier state to return to",

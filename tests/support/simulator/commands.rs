@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use sdtd_facts::{DirFact, FileFact, ListeningPort};
 use sdtd_model::event::Problem;
 use sdtd_plan::{
-    CheckVerdict, InstanceSelection, PlanDetail, host_checks, mask_plan, newer_versions, plan_text,
-    removed_service_notes,
+    CheckVerdict, InstanceSelection, PlanDetail, PlanInput, host_checks, mask_plan, newer_versions,
+    plan_text, recorded_migration_notes, removed_service_notes,
 };
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::RunError;
@@ -108,7 +108,8 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["received"] => return received(simulator),
         ["leaving"] => return describe_leaving(simulator).await,
         ["newer"] => return describe_newer_versions(simulator).await,
-        ["removed"] => return describe_removed_services(simulator).await,
+        ["removed"] => return describe_status_notes(simulator, removed_service_notes).await,
+        ["migrations"] => return describe_status_notes(simulator, recorded_migration_notes).await,
         ["numbers"] => return numbers(simulator),
         ["topics"] => return topics(simulator),
         ["given"] => return dynamic_config::given(simulator),
@@ -450,11 +451,14 @@ async fn delete_data(simulator: &mut Simulator, command: &str, service: &str) ->
     output
 }
 
-/// Returns what `status` says of services that have left the inventory.
-async fn describe_removed_services(simulator: &Simulator) -> String {
+/// Returns one kind of the notes that `status` prints below its table.
+async fn describe_status_notes(
+    simulator: &Simulator,
+    notes_of: fn(PlanInput<'_>) -> Vec<Problem>,
+) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
-    let notes = removed_service_notes(session.plan_input(&observed));
+    let notes = notes_of(session.plan_input(&observed));
     if notes.is_empty() {
         "none".to_owned()
     } else {

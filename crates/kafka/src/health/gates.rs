@@ -3,6 +3,7 @@
 //! The metadata alone are not enough: a broker that has just died is still listed in the ISR. So a
 //! gate also sends a request to each broker that it relies on.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -15,10 +16,12 @@ use super::partitions::{self, BrokerReadiness};
 use crate::admin::{ClusterMetadata, ConfigResource, KafkaClient};
 use crate::kraft::controllers;
 use crate::members::{
-    CLIENT_PORT_NAME, MAX_LISTED_AT_RISK, MAX_LISTED_PARTITIONS, client_of_member,
-    expected_broker_ids, is_broker, member_id, missing_node_id, node_ids,
+    CLIENT_PORT_NAME, MAX_LISTED_AT_RISK, MAX_LISTED_PARTITIONS, brokers_of, client_of_member,
+    expected_broker_ids, is_broker, member_id, missing_node_id, node_id, node_ids,
 };
 use crate::wire::{BrokerEndpoint, Result};
+
+const MAX_LISTED_LEADERS: usize = 3;
 
 /// Probes whether all expected brokers respond, and every partition has a leader and a full ISR.
 /// Each broker is contacted, since the last ISR member stays listed after it has died.
@@ -203,18 +206,44 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
     Ok(match partitions::broker_readiness(&metadata, id) {
         BrokerReadiness::Ready => ProbeAnswer::Yes(None),
         BrokerReadiness::Unregistered => ProbeAnswer::NotYet("it is not registered".to_owned()),
-        BrokerReadiness::CatchingUp(behind) => ProbeAnswer::NotYet(describe_backlog(&behind)),
+        BrokerReadiness::CatchingUp(behind) => {
+            let hosts = brokers_of(driver_request)
+                .filter_map(|broker| Some((node_id(broker)?, broker.id.host.as_str())))
+                .collect();
+            ProbeAnswer::NotYet(describe_backlog(&behind, &hosts))
+        }
     })
 }
 
 /// Describes the partitions that a broker has not caught up with. Leaderless ones get their own
 /// text: there is no leader to replicate from, so waiting does not help.
-fn describe_backlog(behind: &[partitions::PartitionState]) -> String {
+///
+/// `hosts` has each broker's host by node ID. The leaders' hosts are named, since a stuck leader can
+/// be the cause.
+pub(crate) fn describe_backlog(
+    behind: &[partitions::PartitionState],
+    hosts: &BTreeMap<i32, &str>,
+) -> String {
     let (led, leaderless): (Vec<_>, Vec<_>) = behind
         .iter()
         .partition(|state| state.partition.leader.is_some());
     match (led.first(), leaderless.first()) {
-        (Some(first), _) => format!("catching up with {} partitions: {first}", led.len()),
+        (Some(first), _) => {
+            let leaders: BTreeSet<i32> = led
+                .iter()
+                .filter_map(|state| state.partition.leader)
+                .collect();
+            let names = leaders.iter().map(|id| {
+                hosts
+                    .get(id)
+                    .map_or_else(|| format!("broker {id}"), |host| host.to_string())
+            });
+            format!(
+                "catching up with {} led by {}: {first}",
+                count_noun(led.len(), "partition"),
+                join_first(names, MAX_LISTED_LEADERS, ", ")
+            )
+        }
         (None, Some(first)) => format!(
             "it waits for a broker that is down and has the last messages of {}: {first}",
             count_noun(leaderless.len(), "partition")

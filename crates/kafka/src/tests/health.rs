@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{cluster, partition};
 use crate::admin::PartitionMetadata;
+use crate::health::gates::describe_backlog;
 use crate::health::partitions::{
     BrokerReadiness, PartitionState, broker_readiness, partitions_below_min_isr_without,
     partitions_only_in_sync_on, stop_blockers, stop_blockers_of_unhealthy_broker,
@@ -228,4 +229,22 @@ fn stop_must_keep_min_isr() {
     let p = partition(0, 1, &[1, 2, 3], &[1, 2, 3]);
     let metadata = cluster(3, &[("t", &[p])]);
     assert!(!partitions_below_min_isr_without(&metadata, &min(2), 1, &[], &live(&[2])).is_empty());
+}
+
+#[test]
+fn a_backlog_names_the_hosts_of_its_leaders() {
+    let t = [
+        partition(0, 2, &[2, 1], &[2]),
+        partition(1, 3, &[3, 1], &[3, 1]),
+        partition(2, 2, &[2, 1], &[2]),
+        partition(3, 4, &[4, 1], &[4]),
+    ];
+    let BrokerReadiness::CatchingUp(behind) = broker_readiness(&cluster(4, &[("t", &t)]), 1) else {
+        panic!("broker 1 is out of sync");
+    };
+    let hosts = BTreeMap::from([(1, "pi1"), (2, "pi2"), (3, "pi3")]);
+    assert_eq!(
+        describe_backlog(&behind, &hosts),
+        "catching up with 3 partitions led by pi2, broker 4: t-0: in sync [2] of [2, 1], leader 2"
+    );
 }

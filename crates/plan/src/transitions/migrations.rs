@@ -416,6 +416,10 @@ pub(crate) fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
 }
 
 fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) -> Vec<Problem> {
+    if let Some(refusal) = upgrade_refusal_during_migration(migrating) {
+        return vec![refusal];
+    }
+
     // The setting has reached this plan's target value, so no phase runs.
     if migrating.at == migrating.goal && migrating.from.is_none() {
         return Vec::new();
@@ -493,6 +497,28 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     all
 }
 
+/// Refuses a version that does not support a migration that has begun: its members could not start
+/// with an intermediate value.
+fn upgrade_refusal_during_migration(migrating: &SettingInMigration<'_>) -> Option<Problem> {
+    let Service { name, version, .. } = migrating.service;
+    let migration = migrating.migration;
+    let has_begun = migrating.at != migration.from || migrating.from.is_some();
+    if !has_begun || migration.supports_version(version) {
+        return None;
+    }
+
+    let cause = format!(
+        "{name} can't change to {version} while the migration of `{}` is not finalized: only {} supports the migration",
+        setting_key(name, migrating.setting),
+        migration.versions.join(" or ")
+    );
+    let help = format!(
+        "keep {name}'s version in the inventory, finish with `sdtd migrate {0}` and `sdtd migrate {0} --finalize`, and upgrade afterwards",
+        migration.name
+    );
+    Some(Problem::new(ErrorCode::MigrationRefused, cause).with_help(help))
+}
+
 /// Refuses to change the members of a role while a setting is migrated; `None` if no members
 /// change.
 #[must_use]
@@ -531,9 +557,9 @@ pub(crate) fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
 pub fn postponed_migration_note(input: PlanInput<'_>) -> Option<Problem> {
     let all = settings_of_plan(input);
     let migrating = all.iter().find(|setting| setting.at != setting.goal)?;
-    let key = setting_key(&migrating.service.name, migrating.setting);
     Some(interrupted_migration_note(
-        &key,
+        migrating.service,
+        migrating.setting,
         migrating.migration,
         &migrating.at,
     ))
@@ -542,24 +568,41 @@ pub fn postponed_migration_note(input: PlanInput<'_>) -> Option<Problem> {
 /// Describes the unfinished migrations in the hosts' records, whatever the inventory wants.
 #[must_use]
 pub fn recorded_migration_notes(input: PlanInput<'_>) -> Vec<Problem> {
-    let mut all = Vec::new();
-    for service in input.cluster.services.values() {
-        for (setting_name, migration) in migratable_settings(input.catalog, service) {
-            let key = setting_key(&service.name, setting_name);
-            let Some((at, from)) = recorded_migration_state(input.facts, &key, migration) else {
-                continue;
-            };
-            let is_intermediate =
-                at != migration.from && at != migration.to && migration.position_of(&at).is_some();
-            if from.is_none() && !is_intermediate {
-                continue;
-            }
+    let services = input.cluster.services.values();
+    services
+        .flat_map(|service| recorded_notes_of_service(input, service))
+        .collect()
+}
 
-            if from.is_none() && at == migration.last_reversible_value() {
-                all.push(finalizable_migration_note(service, setting_name, migration));
-            } else {
-                all.push(interrupted_migration_note(&key, migration, &at));
-            }
+/// Whether the records show a migration of this service that is interrupted or not finalized.
+#[must_use]
+pub(super) fn has_unfinished_migration(input: PlanInput<'_>, service: &Service) -> bool {
+    !recorded_notes_of_service(input, service).is_empty()
+}
+
+fn recorded_notes_of_service(input: PlanInput<'_>, service: &Service) -> Vec<Problem> {
+    let mut all = Vec::new();
+    for (setting_name, migration) in migratable_settings(input.catalog, service) {
+        let key = setting_key(&service.name, setting_name);
+        let Some((at, from)) = recorded_migration_state(input.facts, &key, migration) else {
+            continue;
+        };
+        let is_intermediate =
+            at != migration.from && at != migration.to && migration.position_of(&at).is_some();
+        if from.is_none() && !is_intermediate {
+            continue;
+        }
+
+        if from.is_none() && at == migration.last_reversible_value() {
+            all.push(finalizable_migration_note(service, setting_name, migration));
+        } else {
+            all.push(interrupted_migration_note(
+                service,
+                setting_name,
+                migration,
+                &at,
+            ));
+            all.extend(stall_note(&key, migration));
         }
     }
     all
@@ -584,8 +627,19 @@ fn finalizable_migration_note(
 }
 
 /// Describes a migration that stopped at an intermediate value, and can go on or back.
-fn interrupted_migration_note(key: &str, migration: &SettingMigration, at: &str) -> Problem {
+fn interrupted_migration_note(
+    service: &Service,
+    setting: &str,
+    migration: &SettingMigration,
+    at: &str,
+) -> Problem {
+    let key = setting_key(&service.name, setting);
     let name = &migration.name;
+    let help = if desired_value(service, setting) == migration.from {
+        format!("`sdtd migrate {name} --undo` continues, `sdtd migrate {name}` migrates again")
+    } else {
+        format!("`sdtd migrate {name}` continues, `sdtd migrate {name} --undo` goes back")
+    };
     Problem::new(
         ErrorCode::MigrationUnfinished,
         format!(
@@ -593,18 +647,27 @@ fn interrupted_migration_note(key: &str, migration: &SettingMigration, at: &str)
             migration.from, migration.to
         ),
     )
-    .with_help(format!(
-        "`sdtd migrate {name}` continues, `sdtd migrate {name} --undo` goes back"
-    ))
+    .with_help(help)
 }
 
-/// Warns of migrations that the plan finalizes, since they can't go back afterwards.
+/// Says what to do if a migration stalls; `None` if its descriptor knows of no such fault.
+fn stall_note(key: &str, migration: &SettingMigration) -> Option<Problem> {
+    let help = migration.stall_help.as_ref()?;
+    let cause = format!("a known fault of the service can stall the migration of `{key}`");
+    Some(Problem::new(ErrorCode::MigrationMayStall, cause).with_help(help))
+}
+
+/// Warns of migrations that the plan finalizes, since they can't go back afterwards, and of those
+/// that can stall while the plan undoes them.
 #[must_use]
 pub(crate) fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for migrating in settings_of_plan(input) {
+        let key = setting_key(&migrating.service.name, migrating.setting);
+        if migrating.goal == migrating.migration.from {
+            warnings.extend(stall_note(&key, migrating.migration));
+        }
         if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {
-            let key = setting_key(&migrating.service.name, migrating.setting);
             let cause = format!(
                 "`{key}` becomes `{}` permanently: it can't return to `{}` afterwards",
                 migrating.goal, migrating.migration.from

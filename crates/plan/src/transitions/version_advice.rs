@@ -15,6 +15,7 @@ use sdtd_model::id::ServiceName;
 use crate::input::PlanInput;
 
 use super::finalization::recorded_versions;
+use super::migrations::has_unfinished_migration;
 use super::versions::possible_upgrades;
 
 /// A version that is newer than the one that a service runs, with the commands to upgrade to it.
@@ -69,7 +70,7 @@ pub fn support_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 /// reach.
 ///
 /// Left out are packages without processes, whose versions depend on the services that use them,
-/// and services in the middle of an upgrade.
+/// and services in the middle of an upgrade or a migration.
 #[must_use]
 pub fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
     let services = &input.cluster.services;
@@ -79,7 +80,8 @@ pub fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
         let recorded = recorded_versions(input, name);
         let is_settled = recorded
             .iter()
-            .all(|known| known.runs == service.version && known.finalized == known.runs);
+            .all(|known| known.runs == service.version && known.finalized == known.runs)
+            && !has_unfinished_migration(input, service);
         if folder.descriptor.roles.is_empty() || recorded.is_empty() || !is_settled {
             continue;
         }
@@ -131,9 +133,9 @@ fn upgrade_after_migration(
             if let Some(mut upgrade) = direct_upgrades(descriptor, &migrated).pop()
                 && !direct.contains(&upgrade.version.as_str())
             {
-                upgrade
-                    .commands
-                    .insert(0, format!("sdtd migrate {}", migration.name));
+                let migrate = format!("sdtd migrate {}", migration.name);
+                let finalize = format!("{migrate} --finalize");
+                upgrade.commands.splice(..0, [migrate, finalize]);
                 return Some(upgrade);
             }
         }

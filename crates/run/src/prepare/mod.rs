@@ -151,7 +151,7 @@ async fn prepare_rollback(session: &Session, request: &Request) -> Result<Prepar
 
     let plan = sdtd_plan::plan(input)?;
     if plan.is_empty() {
-        let reason = "nothing was changed since the first deployment";
+        let reason = "nothing was changed since the first deployment, or since a change that can't be rolled back";
         return Err(no_previous_state(reason));
     }
     Ok(PreparedPlan::new(&session, request, observed, plan))
