@@ -39,6 +39,7 @@ roles:
     files:
       - { template: files/server.json.j2, path: "{{ paths.config }}/server.json", mode: "0600" }
       - { template: programs/jupyter_control.py, path: "{{ paths.config }}/control.py" }
+      - { template: programs/synced_files.py, path: "{{ paths.config }}/server/synced_files.py" }
       - { template: files/page_config.json, path: "{{ paths.config }}/labconfig/page_config.json", on_change: nothing }
       # Each kernel reads these files at its start. A restart of the server would kill all kernels.
       - { template: files/cluster.json.j2, path: "{{ paths.config }}/cluster.json", mode: "0600", on_change: nothing }

@@ -185,6 +185,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: power_cuts::power_strip::the_bikes_example_has_a_row_for_every_message,
     Long: power_cuts::power_strip::postgresql_and_cassandra_lose_no_row,
     Long: power_cuts::power_strip::hdfs_keeps_closed_files_and_hbase_loses_at_most_one_wal_chunk,
+    Long: power_cuts::power_strip::jupyter_keeps_checkpoints_and_uploads,
     Long: power_cuts::power_strip::flushing_every_message_loses_none_with_zookeeper,
     Long: power_cuts::power_strip::flushing_every_message_loses_none_with_kraft,
     Long: killed_runs::a_roll_continues_after_a_kill,

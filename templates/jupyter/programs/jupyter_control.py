@@ -42,7 +42,7 @@ def build_environment(server: Settings) -> dict[str, str]:
         "JUPYTER_CONFIG_PATH": f"{CONFIG}:{libraries}/etc/jupyter",
         "JUPYTER_PATH": f"{CONFIG}/share:{libraries}/share/jupyter",
         "LANG": "C.UTF-8",
-        "PYTHONPATH": libraries,
+        "PYTHONPATH": f"{libraries}:{CONFIG}/server",
         # The package is read-only, and has no compiled files.
         "PYTHONPYCACHEPREFIX": f"{tmp}/pycache",
         "SHELL": "/bin/bash",
@@ -77,8 +77,13 @@ def become_server(server: Settings) -> NoReturn:
             "trust_xheaders": True,
         },
         "PasswordIdentityProvider": {"hashed_password": hash_password(server["password"]), "allow_password_change": False},
-        # A trash would be invisible, and fill the card.
-        "FileContentsManager": {"delete_to_trash": False, "always_delete_dir": True},
+        "FileContentsManager": {
+            # A trash would be invisible, and fill the card.
+            "delete_to_trash": False,
+            "always_delete_dir": True,
+            "checkpoints_class": "synced_files.SyncedCheckpoints",
+            "post_save_hook": "synced_files.sync_saved_file",
+        },
         "LabApp": {"open_browser": False, "extension_manager": "readonly"},
     }
     file = data / "tmp" / "server-config.json"

@@ -394,3 +394,50 @@ pub fn the_bikes_example_has_a_row_for_every_message(lab: &mut Lab) {
         ));
     }
 }
+
+/// Jupyter itself syncs neither checkpoints nor the later chunks of an upload.
+pub fn jupyter_keeps_checkpoints_and_uploads(lab: &mut Lab) {
+    let cli = deploy(lab, &["pi1"], "jupyter: {}");
+    let prelude = format!(
+        r#"base=http://{}:8888
+        send() {{ curl -fsS -b jar -c jar -H "X-XSRFToken: $(awk '/_xsrf/ {{ print $7 }}' jar)" "$@"; }}
+        : >jar
+        send $base/login >/dev/null
+        send $base/login --data-urlencode "password=$(sdtd secret jupyter password)"
+        contents=$base/api/contents
+        "#,
+        address("pi1")
+    );
+    let run = |script: &str| {
+        run_with_timeout(&mut cli.shell(&format!("{prelude}{script}")), 120).assert_success()
+    };
+    let cut = |lab: &mut Lab, script: &str| {
+        write_canaries(lab, &["pi1"]);
+        run(script);
+        lab.run(&["unplug", "pi1"]);
+        boot_and_check_canaries(lab, &["pi1"]);
+        wait_until_healthy(&cli);
+    };
+    let revert = "send -X POST $contents/mine.ipynb/checkpoints/checkpoint";
+
+    // Saving a new notebook also creates its checkpoint.
+    cut(
+        lab,
+        r#"send -X PUT $contents/mine.ipynb -d '{"type": "notebook", "content":
+            {"cells": [], "metadata": {"title": "my work"}, "nbformat": 4, "nbformat_minor": 5}}'
+        for chunk in 1 2 -1; do
+            send -X PUT $contents/data.csv -d '{"type": "file", "format": "text", "chunk": '$chunk', "content": "part'$chunk';"}'
+        done"#,
+    );
+    run(&format!("{revert}; send $contents/mine.ipynb")).assert_contains(&["my work"]);
+    cut(lab, revert);
+    run("send $contents/mine.ipynb").assert_contains(&["my work"]);
+    run("send $contents/data.csv").assert_contains(&["part1;part2;part-1;"]);
+
+    // A power cut under an earlier sdtd may have left an empty checkpoint.
+    lab.on(
+        "pi1",
+        ": >/var/lib/jupyter/server/files/.ipynb_checkpoints/mine-checkpoint.ipynb",
+    );
+    run(&format!("{revert} || true; send $contents/mine.ipynb")).assert_contains(&["my work"]);
+}
