@@ -175,6 +175,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Lab: power_cuts::runs::zookeeper_forms_its_ensemble_after_a_power_cut_at_first_start,
     Long: power_cuts::runs::first_deploys_continue_after_cuts_at_random_moments,
     Long: power_cuts::runs::a_roll_a_scaling_and_a_restore_continue_after_cuts,
+    Long: power_cuts::runs::a_roll_ends_if_the_restarted_host_stays_off,
     Long: power_cuts::runs::an_installation_by_apt_continues_after_a_cut,
     Long: power_cuts::runs::a_new_standby_is_cloned_again_after_a_cut,
     Long: power_cuts::damage::damaged_files_are_reported_and_repaired,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::lab::connect::{psql_command, wait_for_query_result};
 use crate::lab::custom_service::assert_nothing_left;
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
+use crate::support::dashboard::wait_for;
 use crate::support::harness::{is_exhaustive, report_progress};
 use crate::support::lab::Lab;
 use crate::support::random::seeded_rng;
@@ -234,4 +235,38 @@ pub fn a_new_standby_is_cloned_again_after_a_cut(lab: &mut Lab) {
 
     trial.assert_up_to_date();
     wait_for_query_result(trial.lab, "pi2", "select count(*) from filler", "280000");
+}
+
+/// Kafka's restart may take 15 minutes, which a run must not spend on a host that is off.
+pub fn a_roll_ends_if_the_restarted_host_stays_off(lab: &mut Lab) {
+    let services = |requests: u32| {
+        let config = format!("brokers: 1, config: {{ queued.max.requests: {requests} }}");
+        KRAFT_SERVICES.replace("brokers: 3", &config)
+    };
+    let cli = super::deploy(lab, &["pi1"], &services(400));
+    let deploy = ["deploy", "--yes", "--accept-unavailable"];
+
+    for (requests, is_interrupted, max_seconds) in [(401, false, 240), (402, true, 90)] {
+        write_inventory(&cli, &["pi1"], &services(requests));
+        let mut running = RunningCommand::start(&mut cli.sdtd(&deploy));
+        wait_for("the broker's restart", 120, || {
+            let printed = running.stdout_so_far();
+            let is_restarted = printed.contains("pi1   restart kafka.node");
+            is_restarted.then_some(()).ok_or(printed)
+        });
+        lab.run(&["unplug", "pi1"]);
+        assert!(!running.has_exited());
+        if is_interrupted {
+            running.interrupt();
+        }
+
+        let output = running.wait(max_seconds);
+        assert_ne!(output.code, Some(0));
+        output.assert_contains(&["pi1 stopped answering", "SDTD-SSH-01"]);
+
+        lab.run(&["boot", "pi1"]);
+        super::wait_until_healthy(&cli);
+        cli.run(&deploy).assert_success();
+        cli.assert_up_to_date(&cli.path("inventory.yaml"));
+    }
 }

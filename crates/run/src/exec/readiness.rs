@@ -12,6 +12,7 @@ use tracing::debug;
 use sdtd_catalog::Probe;
 use sdtd_driver::ProbeAnswer;
 use sdtd_facts::{FactsRequest, UnitFact};
+use sdtd_host::HostError;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::id::InstanceId;
@@ -36,6 +37,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// A killed broker's old registration remains for one session timeout. The restarted broker exits
 /// because of it, and the next restart succeeds.
 const DEAD_AFTER: Duration = Duration::from_secs(25);
+/// How long a host may be out of reach before the wait for its instance fails. A board reboots
+/// within this time, while the wait itself may last half an hour.
+const HOST_LOST_AFTER: Duration = Duration::from_secs(120);
 /// The shortest pause between two polls of a unit's state. Each poll starts a shell on the host,
 /// while a starting service needs the CPU.
 const MIN_UNIT_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -162,7 +166,8 @@ impl Executor {
     /// Waits until an instance passes the wave's readiness probes, one after another.
     ///
     /// # Errors
-    /// `InstanceDied` or `InstanceNotReady`, with lines of its log.
+    /// `InstanceDied` or `InstanceNotReady`, with lines of its log; `HostUnreachable` if its host
+    /// is gone.
     pub(super) async fn wait_until_ready(
         &self,
         wave: &Wave,
@@ -259,6 +264,13 @@ impl Executor {
                     .await);
             }
 
+            let max_silence = HOST_LOST_AFTER * self.prober.patience;
+            let silent_since = unit_watch.host_silent_since;
+            if silent_since.is_some_and(|since| self.is_stopped() || since.elapsed() > max_silence)
+            {
+                return Err(lost_host_problem(member));
+            }
+
             if wave.width.is_none() && self.is_stopped() {
                 // The instance may be waiting for a peer that the interrupted run won't start.
                 return Ok(());
@@ -304,9 +316,13 @@ impl Executor {
         member: &InstanceView,
     ) -> bool {
         let began = Instant::now();
-        let unit = self.fetch_unit_state(member).await;
+        let unit = self.try_fetch_unit_state(member).await;
         unit_watch.schedule_next_poll(began.elapsed());
-        let Some(unit) = unit else {
+        unit_watch.host_silent_since = unit
+            .as_ref()
+            .is_err_and(HostError::is_out_of_reach)
+            .then(|| unit_watch.host_silent_since.unwrap_or_else(Instant::now));
+        let Ok(Some(unit)) = unit else {
             return false;
         };
 
@@ -333,7 +349,20 @@ impl Executor {
 
     /// Returns `None` if the host does not respond.
     pub(super) async fn fetch_unit_state(&self, member: &InstanceView) -> Option<UnitFact> {
-        let state_paths = self.state_paths.get(&member.id.host)?;
+        self.try_fetch_unit_state(member).await.ok().flatten()
+    }
+
+    /// Returns `None` if the host is not connected.
+    async fn try_fetch_unit_state(
+        &self,
+        member: &InstanceView,
+    ) -> Result<Option<UnitFact>, HostError> {
+        let (Some(state_paths), Some(remote)) = (
+            self.state_paths.get(&member.id.host),
+            self.prober.connected_hosts.get(&member.id.host),
+        ) else {
+            return Ok(None);
+        };
         let request = FactsRequest {
             state: state_paths.state.clone(),
             // Polling one unit needs no list of the host's packages.
@@ -343,13 +372,11 @@ impl Executor {
             ..FactsRequest::default()
         };
 
-        let remote = self.prober.connected_hosts.get(&member.id.host)?;
         let mut facts = remote
             .collect_facts(&request)
             .await
-            .inspect_err(|error| debug!(instance = %member.id, %error, "could not read a unit"))
-            .ok()?;
-        Some(facts.units.remove(&member.unit).unwrap_or_default())
+            .inspect_err(|error| debug!(instance = %member.id, %error, "could not read a unit"))?;
+        Ok(Some(facts.units.remove(&member.unit).unwrap_or_default()))
     }
 
     /// A failure is only logged: the next poll finds the unit still inactive.
@@ -404,6 +431,16 @@ impl Executor {
         }
         problem.with_help(help)
     }
+}
+
+fn lost_host_problem(member: &InstanceView) -> Problem {
+    let host = &member.id.host;
+    let cause = format!("{host} stopped answering while {} started", member.id);
+    let help = format!(
+        "check {host}'s power and network, then run the same command again; for a slow host, add \
+         `--patience 3`"
+    );
+    Problem::new(ErrorCode::HostUnreachable, cause).with_help(help)
 }
 
 /// A unit that is activating for the first time has not crashed: it runs its `before_start` command,
@@ -501,6 +538,8 @@ impl ReadinessWait {
 struct FailingUnitWatch {
     next_poll: Option<Instant>,
     failing_since: Option<Instant>,
+    /// Since when every poll has found the host out of reach.
+    host_silent_since: Option<Instant>,
 }
 
 impl FailingUnitWatch {
