@@ -169,7 +169,9 @@ enum Command {
     ///
     /// Secrets are masked in it.
     Support(support::SupportArgs),
-    /// Pack all packages, for a site without internet access.
+    /// Pack the packages for a site without internet access.
+    ///
+    /// Those of the hosts' distribution, such as Python, are only named.
     Bundle(bundle::BundleArgs),
     /// Lock an app's Python requirements, or a plugin's jars.
     ///

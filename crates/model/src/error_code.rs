@@ -359,7 +359,7 @@ error_codes! {
     PowerCut "SDTD-HOST-11" {
         title: "Several hosts lost power at the same time",
         cause: "They went down without stopping their instances. Writes that were only in their memory are lost, on all copies. `sdtd status` says so for a day.",
-        remedy: "Send the last writes again if you need them. Switch off with `sdtd stop --poweroff`, or use the settings in docs/concepts/data-loss.md.",
+        remedy: "Send the last writes again if you need them. Next time, switch off with `sdtd stop --poweroff`, or use the settings in docs/concepts/data-loss.md.",
     }
 
     MemoryTooSmall "SDTD-CHECK-01" {

@@ -174,7 +174,7 @@ impl AlertKind {
             Self::PowerCut => (
                 0,
                 "The power was cut on {subject}",
-                "Switch off with `sdtd stop --poweroff`. `sdtd explain SDTD-HOST-11` says more.",
+                "Next time, switch off with `sdtd stop --poweroff`. `sdtd explain SDTD-HOST-11` says more.",
             ),
             Self::RootReadOnly => (
                 0,

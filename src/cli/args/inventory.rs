@@ -1,4 +1,4 @@
-//! How a command names its inventory: `-i FILE` on every command, or the last positional argument.
+//! How a command names its inventory: `-i FILE`, or the last positional argument.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,7 @@ pub struct InventoryArg {
 /// The inventory as `-i FILE` only, for commands whose positional arguments mean something else.
 #[derive(Debug, Clone, Default, Args)]
 pub struct InventoryOption {
-    /// The inventory, as an option that every command accepts.
+    /// The inventory, as an option.
     #[arg(
         id = "inventory_file",
         short = 'i',

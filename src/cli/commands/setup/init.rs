@@ -36,7 +36,7 @@ pub struct InitArgs {
     /// The file to write.
     #[arg(default_value = "inventory.yaml", value_hint = ValueHint::FilePath)]
     file: PathBuf,
-    /// The same, as an option that every command accepts.
+    /// The same, as an option.
     #[arg(short = 'i', long = "inventory", value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "file")]
     inventory: Option<PathBuf>,
     /// Write an example with its instructions into the new folder NAME, instead of asking.
