@@ -2,6 +2,9 @@
 //!
 //! Nothing secret should reach an event at all. The mask is a safety net, for example for a service
 //! that logs its own password.
+//!
+//! A secret is masked from the moment that [`hide_secrets`] gets it. For the secrets that hosts
+//! keep, that is as soon as the facts are collected.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

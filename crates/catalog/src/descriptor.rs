@@ -1,5 +1,8 @@
 //! The service descriptor, `service.yaml`: everything that sdtd knows of a service.
 //!
+//! It defines roles, ports, memory, files, command lines, probes and rolling restarts. Unknown keys
+//! are errors. Logic that can't be declared goes into a hook on the host.
+//!
 //! The engine knows the keys and no service. A service that needs a key that is missing here gets
 //! a general one, never a `match` on its name.
 //!

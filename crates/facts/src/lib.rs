@@ -2,7 +2,7 @@
 //!
 //! A [`FactsRequest`] lists what to inspect, and becomes one shell script (`facts.sh`). The caller
 //! runs the script, and [`parse_facts`] turns its output into [`HostFacts`]. This crate does no
-//! I/O, and does not trust the output: without the begin and end lines, it is rejected.
+//! I/O. It rejects output without the begin and end lines, but believes what is between them.
 //!
 //! Besides the state of the system, the facts have what sdtd keeps on each host:
 //!

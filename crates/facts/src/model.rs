@@ -1,4 +1,8 @@
 //! The data model of a host's facts and of the record that it keeps.
+//!
+//! Each host keeps its [`HostRecord`] as `record.json` in `/var/lib/sdtd/CLUSTER/`: the cluster's
+//! instances with their IDs, the versions, the generated values, and how to reach the other hosts.
+//! IDs and generated values never change. The planner's `hosts/paths.rs` names the files beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -1,4 +1,11 @@
 //! The plan as data: all decisions are in it, and the executor makes no others.
+//!
+//! A [`Plan`] consists of [`Wave`]s, a wave of [`Batch`]es, and a batch of [`Step`]s on one host.
+//!
+//! 1. A wave names the waves that it depends on, its gate (the precondition for stopping a member),
+//!    its readiness condition, and how many members may be down at once.
+//! 2. A step knows the state before and after. So it can be shown as a diff, and is checked again
+//!    on the host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

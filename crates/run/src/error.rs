@@ -1,4 +1,8 @@
 //! The errors that end a run or prevent it from starting.
+//!
+//! Each crate returns errors of its own, with their sources. [`RunError`] collects those of a run,
+//! and converts them into problems. The command line turns it into a `CommandFailure`
+//! (`src/failure.rs`), whose kind decides the exit code.
 
 use std::error::Error;
 

@@ -1,4 +1,8 @@
 //! What every stage of a run is given: connections, options, and what the operator wants.
+//!
+//! A [`Session`] has the connections, the options, the inventory and the operator's secrets, and is
+//! immutable. Reading the hosts returns a value, an [`Observed`]. The cluster's lock is held by a
+//! scope, [`Session::with_lock`].
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -7,7 +7,8 @@
 //! 3. After the stages, when all stores run, the services' state in those stores is deleted, then
 //!    the data that the user named, and last the services' entries in the records.
 //!
-//! Each step is idempotent, and only what a host's ledger lists is removed.
+//! Each step is idempotent, and only what a host's ledger lists is removed. State in a store is
+//! deleted by that store's `delete_hook`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

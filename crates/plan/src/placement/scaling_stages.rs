@@ -1,6 +1,7 @@
 //! Splits a membership change into stages, each of which completes before the next starts.
 //!
-//! 1. Members that are listed in each other's files join and leave one at a time, in a stage each.
+//! 1. Members that are listed in each other's files join and leave one at a time, in a stage each,
+//!    so that the old and the new majorities of a quorum overlap.
 //! 2. Members of a voter list join in a stage each. They leave in the last stage.
 //! 3. Members whose departure must be announced to other roles get a stage for that, after the
 //!    stages of the services that use them.

@@ -1,6 +1,9 @@
 //! A running cluster keeps its versions until the inventory names others.
 //!
 //! A service's default version applies to new clusters only, since it changes with sdtd itself.
+//!
+//! A version that the inventory does not pin is taken from the records as soon as the facts are
+//! collected. Without a record, the hosts' Linux release may decide (`host_releases.rs`).
 
 use std::collections::BTreeMap;
 

@@ -11,6 +11,8 @@
 //! 6. Otherwise verify the cluster and plan again, which must find nothing (`follow_up`). The lock
 //!    is still held: a run that waits for it would change what is being verified.
 //!
+//! The result is a [`RunOutcome`]. Only the command line maps it to a message and an exit code.
+//!
 //! [`maintain`] asks and locks in the same way, but then makes a plan for each host in turn.
 
 mod failure_rollback;

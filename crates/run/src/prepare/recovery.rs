@@ -1,5 +1,8 @@
 //! Waits for instances that are starting after a power cut, so that the interrupted command can be
 //! run again as soon as the hosts are reachable.
+//!
+//! If a plan is refused just after a cut, [`prepare_plan`](super::prepare_plan) waits here and then
+//! plans once more.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! The request of a command. Each plan is made for one request; what follows it is planned for a
 //! new request.
+//!
+//! A [`Request`] is a [`RequestedAction`], such as `Scale` or `Rollback`, and says how members may
+//! be restarted for it. [`prepare_plan`](super::prepare_plan) turns it into a plan.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
 //! Asks a service which of its data have no other copy, by the `sole_copies_hook` of a role.
+//!
+//! The hook is how a service without a driver reports unreplicated data. Reinitialization,
+//! restarts, scaling and backups call it.
 
 use std::time::Duration;
 
