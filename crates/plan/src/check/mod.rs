@@ -8,7 +8,7 @@
 //! 1. Write a function that returns a [`HostCheck`] in the file of its subject, and call it where
 //!    its neighbours are called. A check that can warn or fail needs an error code.
 //! 2. If the check needs facts about another path or unit, request them in
-//!    `operations/facts_requests.rs`. For a new kind of fact, see `ARCHITECTURE.md`.
+//!    `operations/facts_requests.rs`. For a new kind of fact, see `CONTRIBUTING.md`.
 //! 3. Test it in a scenario, as `tests/scenarios/cases/check.txt` does. The scenarios that run
 //!    `check` count the checks that pass, so their numbers change too.
 
