@@ -175,7 +175,7 @@ case $1 in
 esac"#;
 
 #[test]
-fn release_run_resumes_and_marks_repeated_tests() {
+fn release_run_resumes_and_records_the_commit_of_each_result() {
     let test = ShellTest::new(&["bash"]);
     let read = |path| std::fs::read_to_string(project_path(path)).unwrap();
     test.write("clone/scripts/release-run", &read("scripts/release-run"));
@@ -187,7 +187,7 @@ fn release_run_resumes_and_marks_repeated_tests() {
         test.write("clone/src/main.rs", subject);
         let git = "git -c user.name=a -c user.email=a@localhost -c commit.gpgsign=false";
         let script = format!(
-            "cd clone; mkdir -p docs/reference; chmod +x test scripts/*; git init -q; git add src
+            "cd clone; chmod +x test scripts/*; git init -q; git add src
             {git} commit -qm {subject}; git rev-parse --short=8 HEAD"
         );
         test.run(&script).stdout.trim().to_owned()
@@ -208,14 +208,14 @@ fn release_run_resumes_and_marks_repeated_tests() {
     test.write("failing", "");
     let rest = "scenarios::b::c 1\nlong::lab::e 1\n";
     assert_eq!(run(""), (true, rest.into()));
-    let table = test.read("clone/docs/reference/release-run.md");
-    for text in [
-        "**5 of 5 parts have passed**",
-        &format!("| {first} | Begin | 1 |\n| {second} | Fix | 4 |"),
-        "| `lab::d` | passed | ",
-        "| `long::lab::e` | passed, when repeated | ",
+    let table = test.read("clone/target/release-run.tsv");
+    for (start, commit) in [
+        ("lab::d\tpassed", &first),
+        ("long::lab::e\tfailed", &first),
+        ("long::lab::e\tpassed", &second),
     ] {
-        assert!(table.contains(text), "{text} in\n{table}");
+        let is_row = |row: &str| row.starts_with(start) && row.ends_with(commit.as_str());
+        assert!(table.lines().any(is_row), "{start} in\n{table}");
     }
     assert_eq!(run("--again lab::d"), (true, "lab::d 1\n".into()));
 }
