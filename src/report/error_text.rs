@@ -17,9 +17,8 @@ pub fn failure_text(failure: &CommandFailure) -> String {
 fn problem_text(problem: &Problem) -> String {
     let mut text = match problem.code {
         // The cause consists of rendered findings, each of which has its own code.
-        Some(ErrorCode::InventoryInvalid) => problem.cause.clone(),
-        Some(code) => format!("error[{code}]: {}", problem.cause),
-        None => format!("error: {}", problem.cause),
+        ErrorCode::InventoryInvalid => problem.cause.clone(),
+        code => format!("error[{code}]: {}", problem.cause),
     };
     for line in &problem.log {
         text.push_str(&format!("\n  | {line}"));
@@ -79,14 +78,11 @@ mod tests {
         let locked = Problem::new(ErrorCode::LockHeld, "the cluster is locked")
             .with_log(vec!["since noon".to_owned()])
             .with_help("wait");
-        let old = Problem {
-            code: None,
-            ..Problem::new(ErrorCode::LockHeld, "no code yet")
-        };
-        let failure = CommandFailure::of_problems(FailureKind::Locked, vec![locked, old]);
+        let other = Problem::new(ErrorCode::InvalidArgument, "no such host");
+        let failure = CommandFailure::of_problems(FailureKind::Locked, vec![locked, other]);
         assert_eq!(
             failure_text(&failure),
-            "error[SDTD-LOCK-01]: the cluster is locked\n  | since noon\n  help: wait\nerror: no code yet"
+            "error[SDTD-LOCK-01]: the cluster is locked\n  | since noon\n  help: wait\nerror[SDTD-USAGE-01]: no such host"
         );
     }
 

@@ -220,11 +220,10 @@ pub(super) fn check_finished(who: &str, width: usize, what: &str, outcome: &Outc
         Outcome::Failed { error } => (StatusMark::Failed, error.cause.clone()),
         Outcome::Skipped { reason } => (StatusMark::Skipped, reason.clone()),
     };
-    let code = match outcome {
-        Outcome::Failed { error } => error.code,
-        _ => None,
+    let tail = match outcome {
+        Outcome::Failed { error } => code_suffix(error.code),
+        _ => String::new(),
     };
-    let tail = code_suffix(code);
     status_row(
         mark,
         who,
@@ -251,11 +250,7 @@ pub(super) fn waiting(who: &str, width: usize, wave: &str, why: &str) -> String 
 }
 
 /// Returns the lines of a warning: its text with the error code, then the remedy.
-pub(super) fn warning_lines(
-    code: Option<ErrorCode>,
-    text: &str,
-    help: Option<&str>,
-) -> Vec<String> {
+pub(super) fn warning_lines(code: ErrorCode, text: &str, help: Option<&str>) -> Vec<String> {
     let mut lines = vec![format!(
         "{} {}{}",
         StatusMark::Warning.colored(),

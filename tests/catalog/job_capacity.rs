@@ -28,7 +28,7 @@ fn plan_jobs(engine: &str, jobs: &[&str]) -> Result<Vec<Problem>, Vec<Problem>> 
     match bare_plan(&cluster(&text, &catalog), &catalog, &BTreeMap::from(memory)) {
         Ok(mut plan) => {
             plan.warnings
-                .retain(|warning| warning.code == Some(ErrorCode::JobDoesNotFit));
+                .retain(|warning| warning.code == ErrorCode::JobDoesNotFit);
             Ok(plan.warnings)
         }
         Err(PlanError::Blocked(problems)) => Err(problems),
@@ -86,7 +86,7 @@ fn jobs_that_only_fit_one_after_the_other_get_a_warning() {
 fn all_jobs_that_do_not_fit_are_reported_with_the_other_problems() {
     let engine = "flink: { jobmanagers: [a], taskmanagers: [b], heap: 3G }";
     let problems = plan_jobs(engine, &["parallelism: 3", "parallelism: 4"]).unwrap_err();
-    let codes: Vec<_> = problems.iter().filter_map(|problem| problem.code).collect();
+    let codes: Vec<_> = problems.iter().map(|problem| problem.code).collect();
     let job = ErrorCode::JobDoesNotFit;
     assert_eq!(codes, [ErrorCode::MemoryTooSmall, job, job]);
 }

@@ -348,6 +348,10 @@ fn only_complete_backups_are_kept_and_rotate_older_ones_of_their_kind() {
     let listed: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap();
     assert_eq!(listed["problems"][0]["code"], "SDTD-BACKUP-04");
     assert_eq!(listed["backups"][1]["stores"][0]["counts"]["all lines"], 2);
+
+    fs::write(kept[0].join("manifest.json"), r#"{"format":1}"#).unwrap();
+    let listed = cluster.run("backup --list saved").assert_success();
+    listed.assert_contains(&["a build of sdtd from before 1.0.0 wrote it"]);
 }
 
 #[test]

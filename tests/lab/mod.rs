@@ -223,7 +223,6 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,
     Long: strangers::all_services::engines_reject_unauthenticated_and_cross_origin_requests,
     Long: strangers::all_services::stores_are_firewalled_and_require_authentication,
-    Long: strangers::earlier_version::a_running_cluster_is_hardened_in_one_roll,
     Long: strangers::firewall::only_allowed_clients_connect_while_the_cluster_changes,
     Lab: strangers::firewall::sdtd_works_through_ssh_and_follows_new_addresses,
     Lab: strangers::links::root_follows_no_symlink_planted_by_a_service,

@@ -1,7 +1,6 @@
 //! Tests each upgrade path from an earlier version to a current one, with real services.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::golden::project_path;
@@ -26,17 +25,11 @@ fn write_inventory(cli: &Cli, services: &str) -> PathBuf {
 }
 
 /// Deploys services with pinned versions, and checks that nothing is restarted once the pins are
-/// removed from the inventory. `SDTD_EARLIER` is the path of an earlier sdtd to deploy with.
+/// removed from the inventory.
 fn deploy_and_take_over<'a>(cli: &'a Cli, services: &str) -> DestroyOnDrop<'a> {
     let path = write_inventory(cli, services);
     let cleanup = DestroyOnDrop(cli, path.clone());
-    let program = std::env::var_os("SDTD_EARLIER");
-    let mut deploy = Command::new(program.unwrap_or(crate::support::cli::sdtd_path().into()));
-    deploy
-        .args(["deploy", path_str(&path), "--yes"])
-        .env("SDTD_HOME", cli.path(""))
-        .env_remove("SDTD_TEMPLATES");
-    run_with_timeout(&mut deploy, 900).assert_success();
+    run_with_timeout(&mut cli.sdtd(&["deploy", path_str(&path), "--yes"]), 900).assert_success();
     let processes = read_pid_files(cli);
 
     let version = regex_lite::Regex::new("version: [0-9.]+, ").unwrap();

@@ -1,43 +1,9 @@
 //! State that an earlier version of sdtd left on hosts can still be read.
 
-use std::collections::BTreeMap;
-
-use sdtd_facts::{FileFact, HostFacts, PathClaim};
-use sdtd_model::id::CpuArchitecture;
-use sdtd_plan::{HostPaths, interrupted_moves};
-use sdtd_plan_model::ServiceChange;
+use sdtd_facts::{FileFact, PathClaim};
 
 use crate::support::simulator::commands::run_lifecycle_command;
-use crate::support::simulator::records::read;
 use crate::support::simulator::{Simulator, with_paused_time};
-
-#[test]
-fn replica_moves_begun_by_an_earlier_version_are_recognized() {
-    let mut simulator = Simulator::new();
-    simulator.inventory = read("5a4b57d/kafka-on-zookeeper/inventory.yaml");
-    let cluster = simulator.cluster();
-
-    let (name, host) = cluster.hosts.first().unwrap();
-    let mut facts = HostFacts::bare(name.as_str(), CpuArchitecture::X86_64, 1024);
-    let file = FileFact {
-        text: read("5a4b57d/moving"),
-        mode: "0644".to_owned(),
-        owner: "root".to_owned(),
-    };
-    let path = HostPaths::new(&cluster, host).moves_file();
-    facts.files.insert(path, file);
-
-    let moves = interrupted_moves(&cluster, &BTreeMap::from([(name.clone(), facts)]));
-    let changes: Vec<_> = moves
-        .into_values()
-        .flat_map(|interrupted| interrupted.changes)
-        .collect();
-    let are_replica_changes = changes
-        .iter()
-        .all(|change| matches!(change.change, ServiceChange::Replicas(_)));
-    assert!(are_replica_changes, "{changes:?}");
-    assert_eq!(changes.len(), 3, "{changes:?}");
-}
 
 #[test]
 fn a_hosted_dashboard_follows_the_version_of_sdtd() {

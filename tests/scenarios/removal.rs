@@ -423,46 +423,32 @@ fn an_interrupted_addition_is_undone_by_the_earlier_inventory_or_a_rollback() {
     });
 }
 
-/// The hosts' records suffice: neither the service's folder nor its footprint is needed. Records of
-/// earlier versions have no footprint.
+/// The hosts' records suffice: the service's folder is not needed.
 #[test]
-fn a_service_is_removed_without_its_descriptor_or_recorded_footprint() {
-    for (has_folder, has_footprint) in [(false, true), (true, false), (false, false)] {
-        let without = "cluster: c\nhosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }\n\
-            services:\n  zookeeper: {}\n";
-        let mut simulator = Simulator::new();
+fn a_service_is_removed_without_its_descriptor() {
+    let without = "cluster: c\nhosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }\n\
+        services:\n  zookeeper: {}\n";
+    let mut simulator = Simulator::new();
+    without.clone_into(&mut simulator.inventory);
+    with_paused_time(async {
+        deploy(&mut simulator).await;
+        let first = snapshot(&simulator);
+        simulator.inventory += "  ring: { nodes: 3 }\n  vault: { shards: 3 }\n";
+        deploy(&mut simulator).await;
+
+        simulator.catalog = Catalog::load(&[]).unwrap();
         without.clone_into(&mut simulator.inventory);
-        with_paused_time(async {
-            deploy(&mut simulator).await;
-            let first = snapshot(&simulator);
-            simulator.inventory += "  ring: { nodes: 3 }\n  vault: { shards: 3 }\n";
-            deploy(&mut simulator).await;
+        deploy(&mut simulator).await;
+        for state in host_states(&simulator) {
+            assert!(state.dirs.contains_key("/var/lib/vault/shard"));
+            assert!(!state.dirs.contains_key("/etc/vault"));
+        }
 
-            for host in HOSTS.into_iter().filter(|_| !has_footprint) {
-                simulator.edit_host(host, |state| {
-                    let mut record = read_record(state);
-                    record.services.clear();
-                    let file = state.files.get_mut(&format!("{STATE_FOLDER}/record.json"));
-                    file.unwrap().text = serde_json::to_string(&record).unwrap();
-                });
-            }
-            if !has_folder {
-                simulator.catalog = Catalog::load(&[]).unwrap();
-            }
-            without.clone_into(&mut simulator.inventory);
-            deploy(&mut simulator).await;
-            for state in host_states(&simulator) {
-                assert!(state.dirs.contains_key("/var/lib/vault/shard"));
-                assert!(!state.dirs.contains_key("/etc/vault"));
-            }
-
-            let names = ["ring", "vault"].map(|name| name.parse().unwrap());
-            simulator.data_to_delete.extend(names);
-            deploy(&mut simulator).await;
-            let context = format!("folder: {has_folder}, footprint: {has_footprint}");
-            snapshot(&simulator).assert_same(&first, &context);
-        });
-    }
+        let names = ["ring", "vault"].map(|name| name.parse().unwrap());
+        simulator.data_to_delete.extend(names);
+        deploy(&mut simulator).await;
+        snapshot(&simulator).assert_same(&first, "without the folder");
+    });
 }
 
 /// Deploys a service, and all that it needs, with `security: on`.
@@ -502,25 +488,5 @@ fn security_stays_on_while_kept_data_need_a_certificate() {
         simulator.inventory = simulator.inventory.replace("security: on", "security: off");
         let refusal = find_refusal(&mut simulator).await;
         assert!(refusal.contains("kept data of postgresql"), "{refusal}");
-    });
-}
-
-#[test]
-fn enabling_store_authentication_is_refused_while_its_clients_run() {
-    with_paused_time(async {
-        let mut simulator = deploy_secured("telegraf").await;
-        assert_eq!(find_refusal(&mut simulator).await, "");
-
-        for host in HOSTS {
-            simulator.edit_host(host, |state| {
-                let record = state
-                    .files
-                    .get_mut(&format!("{STATE_FOLDER}/record.json"))
-                    .unwrap();
-                record.text = record.text.replace("influxdb.password.exists", "earlier");
-            });
-        }
-        let refusal = find_refusal(&mut simulator).await;
-        assert!(refusal.contains("would refuse telegraf"), "{refusal}");
     });
 }

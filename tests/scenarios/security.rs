@@ -48,9 +48,7 @@ async fn deploy(simulator: &mut Simulator) -> RunResult {
 }
 
 async fn refusal_code(simulator: &mut Simulator) -> ErrorCode {
-    simulator.plan().await.err().unwrap().to_problems()[0]
-        .code
-        .unwrap()
+    simulator.plan().await.err().unwrap().to_problems()[0].code
 }
 
 /// Returns the text of a file on each host that has it.
@@ -320,7 +318,7 @@ fn a_file_with_a_value_from_the_secrets_is_private() {
         assert!(
             warnings
                 .iter()
-                .any(|warning| warning.code == Some(ErrorCode::SecretExposed))
+                .any(|warning| warning.code == ErrorCode::SecretExposed)
         );
         simulator.edit_host("a", |state| {
             assert_eq!(state.files["/etc/kafka/server.properties"].mode, "0600")

@@ -3,6 +3,7 @@
 //!
 //! A backup is written to the hidden folder `.NAME.partial`, and renamed once it has its manifest.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
@@ -186,10 +187,23 @@ impl BackupFolder {
     }
 
     fn parse_manifest(&self, text: &str) -> Result<Manifest, Problem> {
-        let reason = match serde_json::from_str::<Manifest>(text) {
-            Ok(manifest) if manifest.format <= BACKUP_FORMAT_VERSION => return Ok(manifest),
-            Ok(_) => "a later version of sdtd wrote it".to_owned(),
-            Err(error) => error.to_string(),
+        /// The format is read first: the rest of another format may not parse.
+        #[derive(serde::Deserialize)]
+        struct Format {
+            format: u32,
+        }
+
+        let format = serde_json::from_str::<Format>(text);
+        let reason = match format.map(|found| found.format.cmp(&BACKUP_FORMAT_VERSION)) {
+            Ok(Ordering::Greater) => "a later version of sdtd wrote it".to_owned(),
+            Ok(Ordering::Less) => {
+                "a build of sdtd from before 1.0.0 wrote it, and only that build can restore it"
+                    .to_owned()
+            }
+            Ok(Ordering::Equal) | Err(_) => match serde_json::from_str(text) {
+                Ok(manifest) => return Ok(manifest),
+                Err(error) => error.to_string(),
+            },
         };
         let cause = format!("the manifest of {} can't be used: {reason}", self.location);
         Err(Problem::new(ErrorCode::BackupDamaged, cause))

@@ -171,7 +171,7 @@ impl<'a> BackupDraft<'a> {
         let files = StoreFiles::new(&self.partial, service, &session.events);
         let dumped = match store.dump(&files).await {
             Ok(dumped) => dumped,
-            Err(problem) if problem.code == Some(ErrorCode::BackupFolderFailed) => {
+            Err(problem) if problem.code == ErrorCode::BackupFolderFailed => {
                 return Err(problem);
             }
             Err(problem) => {

@@ -52,7 +52,7 @@ impl HookStore<'_> {
                 self.session.events.emit_warning(failure.with_help(help));
             }
             match self.dump_instance(instance, files).await {
-                Err(problem) if problem.code == Some(ErrorCode::StoreFailed) => failure = problem,
+                Err(problem) if problem.code == ErrorCode::StoreFailed => failure = problem,
                 result => return result,
             }
         }
@@ -142,7 +142,7 @@ impl HookStore<'_> {
             let report = self
                 .feed_hook(instance, "stage", files, slice::from_ref(file))
                 .await?;
-            // The hook of an older sdtd treats any unknown action as `count`.
+            // A hook that ignores the action would report the counts of the live data.
             if !report.is_staged {
                 let cause = format!("the backup hook of {} can't stage a dump", instance.id);
                 return Err(Problem::new(ErrorCode::StoreFailed, cause)
@@ -211,7 +211,7 @@ impl HookStore<'_> {
         if let (RestoreMethod::Swap, [instance]) = (self.spec.restore_by, &targets[..]) {
             match self.compare_instance(instance, expected).await {
                 Ok(()) => return Ok(failures),
-                Err(problem) if problem.code == Some(ErrorCode::RestoredDataDiffer) => {
+                Err(problem) if problem.code == ErrorCode::RestoredDataDiffer => {
                     return Err(ReplaceFailure::Unchanged(failure));
                 }
                 Err(problem) => failures.push(problem),

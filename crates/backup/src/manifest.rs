@@ -13,7 +13,6 @@ use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
 use crate::data_summary::DataSummary;
 
 /// The version of the format of backups; it grows when an earlier sdtd could not restore them.
-/// Format 1 has no digests, gaps, dumps of single instances, or binary names of headers.
 pub(crate) const BACKUP_FORMAT_VERSION: u32 = 2;
 
 /// The description of a backup, which is its file `manifest.json`.
@@ -30,10 +29,8 @@ pub struct Manifest {
     /// The stores, in the order in which they were dumped.
     pub stores: Vec<StoreDump>,
     /// The data that the backup lacks.
-    #[serde(default)]
     pub gaps: Vec<BackupGap>,
     /// Whether a test restore was made at creation. Stores that failed it are among the gaps.
-    #[serde(default)]
     pub is_rehearsed: bool,
 }
 

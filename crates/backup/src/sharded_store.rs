@@ -50,7 +50,7 @@ impl ShardedStore<'_> {
                     failures.extend(self.hook.list_failures(&report));
                     omissions.extend(report.warnings);
                 }
-                Err(problem) if problem.code == Some(ErrorCode::StoreFailed) => {
+                Err(problem) if problem.code == ErrorCode::StoreFailed => {
                     reasons.push(problem.cause);
                     reasons.extend(problem.log);
                 }

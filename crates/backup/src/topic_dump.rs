@@ -72,7 +72,7 @@ impl TopicStore<'_> {
             debug!(topic = name, part, "dumping a topic");
             let file = match self.dump_topic(name, files, &part, &mut tally).await {
                 Ok(file) => file,
-                Err(problem) if problem.code == Some(ErrorCode::BackupFolderFailed) => {
+                Err(problem) if problem.code == ErrorCode::BackupFolderFailed => {
                     return Err(problem);
                 }
                 Err(problem) => {

@@ -137,7 +137,7 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
 
     let done = match target::suitable_targets(context, drill).await {
         Ok(_) => drill_run.run_phases().await,
-        Err(problem) if problem.code == Some(ErrorCode::NoDrillTarget) => {
+        Err(problem) if problem.code == ErrorCode::NoDrillTarget => {
             let reason = problem.cause;
             drill_run.report.ended = DrillOutcome::NotHere;
             context.report_outcome(drill, "target", Outcome::Skipped { reason });

@@ -23,8 +23,8 @@ mod tests;
 pub use footprint::{ExternalPath, RoleFootprint, ServiceFootprint};
 pub use ledger::{Ledger, NeighborCluster, PathClaim};
 pub use model::{
-    DirFact, DiskSpace, FINALIZED_FORMAT, Facts, FileFact, HostAccess, HostFacts, HostRecord,
-    ListeningPort, PLAINTEXT_FORMAT, RECORD_FORMAT, UnitFact, is_garbled,
+    DirFact, DiskSpace, Facts, FileFact, HostAccess, HostFacts, HostRecord, ListeningPort,
+    RECORD_FORMAT, UnitFact, is_garbled,
 };
 pub use parse::{FactsError, parse_facts, parse_record, read_state_files};
 pub use request::{FOLDER_FUNCTIONS, FactsRequest};

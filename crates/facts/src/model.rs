@@ -98,8 +98,7 @@ pub struct HostFacts {
     pub swappiness: Option<u32>,
     /// The host's record of the cluster, if it has one. A damaged one is rebuilt after parsing.
     pub record: Option<HostRecord>,
-    /// What sdtd created on the host for this cluster; `None` on hosts of earlier versions, which
-    /// kept no ledger.
+    /// What sdtd created on the host for this cluster; `None` if the host has no ledger yet.
     #[serde(default)]
     pub ledger: Option<Ledger>,
     /// Whether the ledger was derived from the record, since it was missing or damaged, and still
@@ -261,13 +260,8 @@ pub struct ListeningPort {
     pub process: Option<String>,
 }
 
-/// The newest record format that this version can read: a record with a newer one is refused.
+/// The format of `record.json`: a record with a newer one is refused.
 pub const RECORD_FORMAT: u32 = 3;
-/// The record format of a cluster without security. An sdtd that knows no security can read it.
-pub const PLAINTEXT_FORMAT: u32 = 2;
-/// The record format while every service is finalized. An sdtd that knows no finalization can read
-/// it.
-pub const FINALIZED_FORMAT: u32 = 1;
 
 /// The contents of a host's `record.json`. All records together describe the present cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -297,9 +291,6 @@ pub struct HostRecord {
     /// The security phase and the certificate authorities.
     #[serde(default, skip_serializing_if = "SecurityRecord::is_plain")]
     pub security: SecurityRecord,
-    /// Whether the host has a ledger of all that sdtd created there. Earlier versions kept none.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_ledger: bool,
     /// The files that sdtd wrote for instances on this host.
     pub owns: BTreeSet<String>,
     /// The folders on this host that hold users' data.
@@ -315,8 +306,8 @@ pub struct HostRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// How each host of the cluster is reached, so that a host can be cleaned after the inventory
-    /// drops it. Missing in records of earlier versions.
-    #[serde(default, skip_serializing_if = "has_no_hosts")]
+    /// drops it.
+    #[serde(default)]
     pub hosts: Arc<BTreeMap<HostName, HostAccess>>,
     /// Whether a run has begun to give the cluster new addresses, and has not finished. The
     /// services' data may then contain old or new addresses.
@@ -336,7 +327,7 @@ pub struct HostRecord {
     /// The config keys that the inventory sets for each topic, so that a removed key is reset.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topic_keys: TopicKeys,
-    /// What each service occupies on this host. Missing in records of earlier versions.
+    /// What each service occupies on this host.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<ServiceName, ServiceFootprint>,
 }
@@ -344,9 +335,9 @@ pub struct HostRecord {
 impl HostRecord {
     /// Creates the record of a host in a cluster without services.
     #[must_use]
-    pub fn empty(format: u32, cluster: &str, host: &HostName) -> Self {
+    pub fn empty(cluster: &str, host: &HostName) -> Self {
         Self {
-            format,
+            format: RECORD_FORMAT,
             cluster: cluster.to_owned(),
             host: host.clone(),
             placement: Arc::default(),
@@ -356,7 +347,6 @@ impl HostRecord {
             finalized: BTreeMap::new(),
             fixed: Arc::default(),
             security: SecurityRecord::default(),
-            has_ledger: false,
             owns: BTreeSet::new(),
             data: BTreeSet::new(),
             units: BTreeSet::new(),
@@ -379,10 +369,6 @@ impl HostRecord {
         self.versions.contains_key(service)
             && footprint.is_none_or(|footprint| !footprint.is_removed)
     }
-}
-
-fn has_no_hosts(hosts: &Arc<BTreeMap<HostName, HostAccess>>) -> bool {
-    hosts.is_empty()
 }
 
 /// How a host of the cluster is reached, with its rack and memory. Settings of an operator's

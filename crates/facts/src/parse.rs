@@ -41,13 +41,19 @@ pub enum FactsError {
          {RECORD_FORMAT}: use a newer sdtd"
     )]
     Newer(u32),
+    /// A build from before version 1.0.0 wrote the host's record.
+    #[error(
+        "a build of sdtd from before 1.0.0 deployed this cluster, and this version can't take it \
+         over: copy your data out, run `sdtd destroy` with that build, and deploy again"
+    )]
+    Unreleased,
 }
 
 /// Parses the output of [`super::FactsRequest::to_script`].
 ///
 /// # Errors
 /// A [`FactsError`] if the output is truncated, the architecture is not supported, or the record
-/// has a newer format.
+/// has another format.
 pub fn parse_facts(output: &str) -> Result<HostFacts, FactsError> {
     let mut lines = output
         .split('\n')
@@ -450,7 +456,7 @@ fn parse_df_line(line: &str) -> Option<DiskSpace> {
 /// cluster that are damaged. `state` is the folder of this cluster's state.
 ///
 /// # Errors
-/// [`FactsError::Newer`] if a newer sdtd wrote the record.
+/// [`FactsError::Newer`] or [`FactsError::Unreleased`] if the record has another format.
 pub fn read_state_files(facts: &mut HostFacts, state: &str) -> Result<(), FactsError> {
     let path = format!("{state}/record.json");
     match facts.files.get(&path).map(|file| parse_record(&file.text)) {
@@ -537,7 +543,8 @@ fn split_off_ledgers(
 /// Parses a host's record.
 ///
 /// # Errors
-/// [`FactsError::Newer`] if a newer sdtd wrote it, [`FactsError::Record`] if it is not valid.
+/// [`FactsError::Newer`] or [`FactsError::Unreleased`] if the record has another format,
+/// [`FactsError::Record`] if it is not valid.
 pub fn parse_record(text: &str) -> Result<HostRecord, FactsError> {
     /// The format is read first: the rest of a newer record may not parse.
     #[derive(serde::Deserialize)]
@@ -550,7 +557,14 @@ pub fn parse_record(text: &str) -> Result<HostRecord, FactsError> {
     if format.format > RECORD_FORMAT {
         return Err(FactsError::Newer(format.format));
     }
-    serde_json::from_str(text).map_err(record_error)
+
+    // Version 1.0.0 also wrote the numbers 1 and 2 on this format, so the number can't show an
+    // older one. Missing footprints do.
+    let record: HostRecord = serde_json::from_str(text).map_err(record_error)?;
+    if record.services.is_empty() && !record.versions.is_empty() {
+        return Err(FactsError::Unreleased);
+    }
+    Ok(record)
 }
 
 /// The script's lines don't show whether the last one ended with a newline; the file's `size` does.

@@ -115,7 +115,9 @@ impl HostError {
             Self::SudoPasswordWrong { .. } => ErrorCode::SudoPasswordWrong,
             Self::Lost(_) | Self::TimedOut(_) => ErrorCode::ConnectionLost,
             Self::StorageFailed(_) => ErrorCode::HostStorageFailed,
-            Self::Facts(FactsError::Newer(_)) => ErrorCode::HostRecordNewer,
+            Self::Facts(FactsError::Newer(_) | FactsError::Unreleased) => {
+                ErrorCode::HostRecordFormat
+            }
             Self::Facts(_) => ErrorCode::HostFactsUnusable,
         }
     }

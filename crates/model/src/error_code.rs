@@ -321,10 +321,10 @@ error_codes! {
         cause: "The answer was cut off or mixed with other output, or the architecture is not supported.",
         remedy: "Make sure that the login shell prints nothing by itself, and run the same command again.",
     }
-    HostRecordNewer "SDTD-HOST-04" {
-        title: "A host was deployed by a newer sdtd",
-        cause: "The record on the host has a format that this version does not know.",
-        remedy: "Use the newer version of sdtd.",
+    HostRecordFormat "SDTD-HOST-04" {
+        title: "A host was deployed by another version of sdtd",
+        cause: "The record on the host has a format that this version does not know: a newer sdtd wrote it, or a build from before 1.0.0.",
+        remedy: "Use the version of sdtd that deployed the cluster.",
     }
     HostCommandFailed "SDTD-HOST-05" {
         title: "A command failed on a host",
@@ -913,7 +913,7 @@ error_codes! {
 
     StoreFailed "SDTD-BACKUP-01" {
         title: "A store could not be dumped, restored or counted",
-        cause: "The service has no healthy instance, or its backup hook failed. A cluster that an earlier version deployed lacks the hook.",
+        cause: "The service has no healthy instance, or its backup hook failed.",
         remedy: "Read the lines below the message. `sdtd status` shows what is down, and `sdtd deploy` installs missing hooks.",
     }
     BackupFolderFailed "SDTD-BACKUP-02" {
@@ -1102,8 +1102,8 @@ impl fmt::Display for ErrorCode {
 
 /// Returns ` [SDTD-LOCK-01]` to append to a message, or an empty text if there is no code.
 #[must_use]
-pub fn code_suffix(code: Option<ErrorCode>) -> String {
-    code.map_or_else(String::new, |code| format!(" [{code}]"))
+pub fn code_suffix(code: ErrorCode) -> String {
+    format!(" [{code}]")
 }
 
 /// The error for a text that is not an error code.
@@ -1129,12 +1129,11 @@ impl Serialize for ErrorCode {
     }
 }
 
-/// Deserializes a code from a log or a saved plan. A code unknown to this version becomes `None`.
-pub(crate) fn deserialize_known_code<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<ErrorCode>, D::Error> {
-    let text = Option::<String>::deserialize(deserializer)?;
-    Ok(text.and_then(|text| text.parse().ok()))
+impl<'de> Deserialize<'de> for ErrorCode {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map_err(serde::de::Error::custom)
+    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::error_code::{ErrorCode, deserialize_known_code};
+use crate::error_code::ErrorCode;
 use crate::id::{HostName, InstanceId, ServiceName};
 
 /// The version of the event format. Increment it when a field changes its meaning.
@@ -168,13 +168,8 @@ pub enum EventKind {
     },
     /// A warning, which does not stop the run.
     Warning {
-        /// The error code; `None` in logs of earlier versions.
-        #[serde(
-            default,
-            deserialize_with = "deserialize_known_code",
-            skip_serializing_if = "Option::is_none"
-        )]
-        code: Option<ErrorCode>,
+        /// The error code.
+        code: ErrorCode,
         /// The warning's message.
         text: String,
         /// Advice on what to do about the warning.
@@ -242,13 +237,8 @@ impl Outcome {
 /// A problem for the user: its code, the cause, log lines, and what to do next.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// The error code; `None` in logs of earlier versions.
-    #[serde(
-        default,
-        deserialize_with = "deserialize_known_code",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub code: Option<ErrorCode>,
+    /// The error code.
+    pub code: ErrorCode,
     /// The problem's cause, in one line.
     pub cause: String,
     /// The last lines of a log, or a command's error output.
@@ -264,7 +254,7 @@ impl Problem {
     #[must_use]
     pub fn new(code: ErrorCode, cause: impl Into<String>) -> Self {
         Self {
-            code: Some(code),
+            code,
             cause: cause.into(),
             log: Vec::new(),
             help: None,
@@ -371,18 +361,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn problem_with_missing_or_unknown_code_deserializes() {
+    fn a_problem_round_trips_with_its_code() {
         let read = |text: &str| serde_json::from_str::<Problem>(text).expect("a problem");
         let problem = Problem::new(ErrorCode::LockHeld, "locked");
         let text = serde_json::to_string(&problem).expect("JSON");
         assert_eq!(text, r#"{"code":"SDTD-LOCK-01","cause":"locked"}"#);
         assert_eq!(read(&text), problem);
-        let without_code = Problem {
-            code: None,
-            ..problem
-        };
-        assert_eq!(read(r#"{"cause":"locked"}"#), without_code);
-        let later = r#"{"code":"SDTD-LATER-01","cause":"locked"}"#;
-        assert_eq!(read(later), without_code);
     }
 }

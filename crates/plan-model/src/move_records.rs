@@ -10,7 +10,6 @@ use tracing::debug;
 use sdtd_model::id::InstanceId;
 
 use crate::plan::{ResourceChange, RoleRef};
-use crate::service_change::earlier_format::decode_earlier_change;
 
 /// The driver changes for members of a role that join, leave or start empty, grouped by when they
 /// are applied.
@@ -55,8 +54,7 @@ pub struct MoveRecordLine {
     )]
     pub refill: Vec<ResourceChange>,
     /// The members that start empty.
-    // Hosts may still have a list with this key's earlier name.
-    #[serde(alias = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reinitialized: BTreeSet<InstanceId>,
 }
 
@@ -81,8 +79,7 @@ pub fn format_move_records(moves: &MovesByRole) -> String {
     text
 }
 
-/// Parses a host's list of unfinished moves, also one of an earlier version. It skips invalid
-/// lines.
+/// Parses a host's list of unfinished moves. It skips invalid lines.
 #[must_use]
 pub fn parse_move_records(text: &str) -> Vec<MoveRecordLine> {
     let mut records = Vec::new();
@@ -101,11 +98,7 @@ fn read_changes<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<ResourceChange
     Ok(changes.into_iter().filter_map(read_change).collect())
 }
 
-fn read_change(mut json: Json) -> Option<ResourceChange> {
-    let payload = json.get_mut("change")?;
-    if let Some(change) = decode_earlier_change(payload) {
-        *payload = serde_json::to_value(change).ok()?;
-    }
+fn read_change(json: Json) -> Option<ResourceChange> {
     serde_json::from_value(json)
         .inspect_err(|error| debug!(%error, "skipping an unfinished move of an unknown kind"))
         .ok()
@@ -116,15 +109,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_start_empty_are_read_under_both_names() {
-        for key in ["reinitialized", "anew"] {
-            let role = r#""role":{"service":"db","role":"node"}"#;
-            let line = format!(r#"{{{role},"changes":[],"{key}":["db.node@pi1"]}}"#);
+    fn an_unknown_change_does_not_hide_the_rest_of_its_line() {
+        let line = r#"{"role":{"service":"db","role":"node"},"changes":[{"change":{"new":{}}}],"reinitialized":["db.node@pi1"]}"#;
 
-            let records = parse_move_records(&line);
+        let records = parse_move_records(line);
 
-            let member: InstanceId = "db.node@pi1".parse().unwrap();
-            assert_eq!(records[0].reinitialized, BTreeSet::from([member]), "{key}");
-        }
+        let member: InstanceId = "db.node@pi1".parse().unwrap();
+        assert_eq!(records[0].changes, []);
+        assert_eq!(records[0].reinitialized, BTreeSet::from([member]));
     }
 }

@@ -68,7 +68,7 @@ use crate::transitions::host_replacement;
 use crate::transitions::migrations;
 use crate::transitions::migrations::MigrationPhase;
 use crate::transitions::relocation::{is_relocated, relocation_warning};
-use crate::transitions::secret_settings::{fixed_secret_refusals, new_login_refusals};
+use crate::transitions::secret_settings::fixed_secret_refusals;
 use crate::transitions::security_steps::{security_change_refusal, with_security_steps};
 use crate::transitions::version_advice::support_warnings;
 use crate::transitions::versions;
@@ -87,8 +87,7 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     if let Err(PlanError::Refused(problems)) = &mut result {
         for name in removed_services::returning_services(input) {
             let is_about_service = |problem: &Problem| {
-                problem.code != Some(ErrorCode::InvalidArgument)
-                    && problem.cause.contains(name.as_str())
+                problem.code != ErrorCode::InvalidArgument && problem.cause.contains(name.as_str())
             };
             if problems.iter().any(is_about_service) {
                 problems.push(removed_services::kept_data_conflict(name));
@@ -101,7 +100,6 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
 fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut refused = migrations::migration_refusals(input);
     refused.extend(removal_refusals(input));
-    refused.extend(new_login_refusals(input));
     if are_all_records_damaged(input.facts) {
         refused.extend(with_final_phase(input, |input, context| {
             let desired = desired_instances(input, context)?;

@@ -67,7 +67,7 @@ final class DumpStream {
             return false;
         }
         if (!Arrays.equals(magic, MAGIC)) {
-            throw new Refusal("the dump has an earlier format: restore it with the sdtd that made it");
+            throw new Refusal("the dump has an unknown format");
         }
 
         var chunk = new byte[MAX_CHUNK_BYTES];

@@ -19,7 +19,7 @@ final class DumpedEntry {
     static DumpedEntry parse(String line) {
         var fields = line.split(" ");
         if (fields.length < 8) {
-            throw new Refusal("the dump has an earlier format: restore it with the sdtd that made it");
+            throw new Refusal("the dump has an unknown format");
         }
         var entry = new DumpedEntry();
         entry.isFile = fields[0].equals("FILE");

@@ -153,9 +153,6 @@ def start_patroni(server: Settings) -> NoReturn:
     if not apply_shared_settings(settings):
         # Patroni starts all the same: a server that runs with earlier settings is better than none.
         print("the changed settings are not in ZooKeeper yet: they apply after another restart", flush=True)
-    if "set_acls" in server["zookeeper"]:
-        # If an earlier version of sdtd has secured the cluster, no later change of phase will set the ACLs.
-        subprocess.run(["timeout", "30", sys.executable, __file__, "set-acls"])
     os.execvp("patroni", ["patroni", path])
 
 

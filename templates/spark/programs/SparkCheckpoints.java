@@ -6,7 +6,6 @@ import java.io.IOException;
 import java.util.*;
 import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
-import org.apache.hadoop.fs.FileUtil;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.security.AccessControlException;
 
@@ -76,16 +75,7 @@ final class SparkCheckpoints {
         if (isInStorage || !isLocal && !name.startsWith("/tmp/") && canCreate(path, config)) {
             return path;
         }
-
-        // Earlier versions of sdtd have left it where the program wanted it.
-        var mapped = new Path(state, "placed" + name);
-        if (!storage.files.exists(mapped) && !storage.files.exists(new Path(state, DISCARDED)) && files.exists(new Path(path, "metadata"))) {
-            var copy = createScratchPath();
-            FileUtil.copy(files, path, state.getFileSystem(config), copy, false, config);
-            storage.files.mkdirs(mapped.getParent());
-            storage.files.rename(copy, mapped);
-        }
-        return mapped;
+        return new Path(state, "placed" + name);
     }
 
     /**

@@ -1,7 +1,6 @@
 //! Attacks by untrusted hosts on the network, and by compromised services.
 
 pub mod all_services;
-pub mod earlier_version;
 pub mod firewall;
 pub mod links;
 

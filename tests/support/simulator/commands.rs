@@ -114,7 +114,6 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["topics"] => return topics(simulator),
         ["given"] => return dynamic_config::given(simulator),
         ["given", host, key, value] => dynamic_config::give(simulator, host, key, value),
-        ["older"] => dynamic_config::older(simulator),
         ["laptop"] => simulator.switch_operator_machine(),
         ["told", text] => return search_event_log(simulator, text),
         _ => return run_host_property_command(simulator, &words, &given()),
@@ -350,20 +349,20 @@ fn set_record_format(simulator: &Simulator, host: &str, format: &str) {
         let record = |path: &&String| path.ends_with("/record.json");
         let path = state.files.keys().find(record).unwrap().clone();
         let file = state.files.get_mut(&path).unwrap();
-        file.text = file
-            .text
-            .replace("\"format\": 1", &format!("\"format\": {format}"));
+        let field = regex_lite::Regex::new(r#""format": \d+"#).unwrap();
+        let text = field.replace(&file.text, format!(r#""format": {format}"#));
+        file.text = text.into_owned();
     });
 }
 
-/// Turns a host's record into one of an earlier version, which has no `hosts`.
+/// Turns a host's record into one of a build from before 1.0.0, which has no footprints.
 fn downgrade_record(simulator: &Simulator, host: &str) {
     simulator.edit_host(host, |state| {
         let record = |path: &&String| path.ends_with("/record.json");
         let path = state.files.keys().find(record).unwrap().clone();
         let file = state.files.get_mut(&path).unwrap();
         let mut json: serde_json::Value = serde_json::from_str(&file.text).unwrap();
-        json.as_object_mut().unwrap().remove("hosts");
+        json.as_object_mut().unwrap().remove("services");
         file.text = serde_json::to_string_pretty(&json).unwrap() + "\n";
     });
 }

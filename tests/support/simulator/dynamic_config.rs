@@ -130,25 +130,3 @@ pub fn give(simulator: &Simulator, host: &str, key: &str, value: &str) {
     let given = services.given.entry(id).or_default();
     given.insert(key.to_owned(), value.to_owned());
 }
-
-/// Rewrites the hosts' fingerprints as a version without dynamic configuration left them.
-pub fn older(simulator: &Simulator) {
-    let strip_dynamic = |text: &str| {
-        let words = text
-            .split_whitespace()
-            .filter(|word| !word.starts_with('~'));
-        words.collect::<Vec<_>>().join(" ")
-    };
-
-    let mut world = simulator.world.lock().unwrap();
-    for state in world.hosts.values_mut() {
-        for (path, file) in &mut state.files {
-            if path.ends_with("/wanted") {
-                file.text = strip_dynamic(&file.text) + "\n";
-            }
-        }
-        for unit in state.units.values_mut() {
-            unit.running = unit.running.as_deref().map(strip_dynamic);
-        }
-    }
-}

@@ -49,7 +49,7 @@ async fn a_forbidden_topic_is_not_reported_as_unknown() {
     let mut on_acknowledged = |_: &[QueuedMessage]| {};
     let result = client.produce(&options, input, &mut on_acknowledged).await;
     let problem = result.unwrap_err();
-    assert_eq!(problem.code, Some(ErrorCode::ClientRefused), "{problem:?}");
+    assert_eq!(problem.code, ErrorCode::ClientRefused, "{problem:?}");
 }
 
 #[tokio::test]

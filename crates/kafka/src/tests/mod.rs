@@ -13,7 +13,6 @@ mod outage;
 mod probe;
 #[cfg(feature = "rdkafka")]
 mod rdkafka_mock;
-mod recorded_moves;
 mod routing;
 mod slow_controller;
 mod topics;

@@ -4,9 +4,8 @@
 //! A change is self-contained, so that it can be shown, saved, retried and resumed. The planner
 //! creates some changes and drivers propose the others; the driver that a
 //! [`ResourceChange`](crate::ResourceChange) names applies them. Hosts keep the changes of an
-//! unfinished move as JSON: if that format changes, `earlier_format.rs` has to read the old one.
+//! unfinished move as JSON: a later version has to read that format, to resume the move.
 
-pub(crate) mod earlier_format;
 mod replica_change;
 mod topic_change;
 

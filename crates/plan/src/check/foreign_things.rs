@@ -81,7 +81,7 @@ pub(super) fn ownership_check(
 }
 
 /// Returns a failed check if another cluster claims one of these instances' units too.
-/// Earlier versions of sdtd allowed that.
+/// Two first deploys at the same time can lead to that, since each cluster has its own lock.
 fn doubly_owned_units_check<'a>(
     host: &Host,
     facts: &HostFacts,

@@ -223,14 +223,12 @@ pub fn problems_with_verdict(checks: &[HostCheck], verdict: CheckVerdict) -> Vec
 
 /// Converts checks into problems; hosts with the same result share one.
 fn to_problems<'a>(these: impl Iterator<Item = &'a HostCheck>) -> Vec<Problem> {
-    let to_problem = |(hosts, check): (String, &HostCheck)| Problem {
-        code: check.code,
-        cause: format!("{hosts}: {}", check.found),
-        log: Vec::new(),
-        help: check.help.clone(),
+    let to_problem = |(hosts, check): (String, &HostCheck)| {
+        let problem = Problem::new(check.code?, format!("{hosts}: {}", check.found));
+        Some(problem.with_optional_help(check.help.clone()))
     };
     group_equal_checks(these)
         .into_iter()
-        .map(to_problem)
+        .filter_map(to_problem)
         .collect()
 }

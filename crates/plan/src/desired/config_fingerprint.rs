@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::descriptor::FileChangeAction;
-use sdtd_facts::{FileFact, HostFacts, UnitFact};
+use sdtd_facts::UnitFact;
 use sdtd_model::digest::to_hex;
 
 use super::{DesiredFile, DesiredInstance};
@@ -78,7 +78,7 @@ pub(crate) struct ConfigFingerprint {
     pub reload: String,
     /// The member lists, as `key=a,b,c`.
     pub lists: Vec<String>,
-    /// The hash `restart` without dynamic keys. Earlier versions did not write it.
+    /// The hash `restart` without dynamic keys; `None` if the instance has no such keys.
     static_hash: Option<String>,
 }
 
@@ -121,7 +121,6 @@ pub(crate) enum FingerprintDifference {
 /// and files that need only a reload, may differ even if the result is `Nothing`.
 pub(crate) fn compare_fingerprint(
     desired: &DesiredInstance,
-    facts: &HostFacts,
     unit: &UnitFact,
 ) -> FingerprintDifference {
     let wanted = ConfigFingerprint::parse(&desired.fingerprint_file.1);
@@ -130,42 +129,12 @@ pub(crate) fn compare_fingerprint(
         return FingerprintDifference::Nothing;
     }
 
-    let rest = running
-        .static_hash
-        .clone()
-        .or_else(|| static_hash_of_files(desired, facts, &running));
     let same = wanted.static_hash.is_some()
-        && wanted.static_hash == rest
+        && wanted.static_hash == running.static_hash
         && wanted.reload == running.reload;
     if same {
         FingerprintDifference::DynamicKeys
     } else {
         FingerprintDifference::OtherSettings
     }
-}
-
-/// Computes the hash without dynamic keys for an instance that an earlier version of sdtd started,
-/// from the files on its host; `None` if these are missing, or have changed since its start.
-fn static_hash_of_files(
-    desired: &DesiredInstance,
-    facts: &HostFacts,
-    running: &ConfigFingerprint,
-) -> Option<String> {
-    let mut files = desired.files.clone();
-    let mut unit = desired.unit.clone();
-    for file in files.iter_mut().chain([&mut unit]) {
-        let now = facts.files.get(&file.path)?;
-        file.text.clone_from(&now.text);
-    }
-    let now = ConfigFingerprint::parse(&config_fingerprint(&files, &unit));
-    now.static_hash.filter(|_| now.restart == running.restart)
-}
-
-/// Returns the fingerprint to write: `text`, or the host's file `now` if that only lacks the hash
-/// without dynamic keys. A cluster of an earlier version of sdtd then gets an empty plan.
-pub(crate) fn keep_earlier_fingerprint(text: String, now: Option<&FileFact>) -> String {
-    let is_not_static_hash = |word: &&str| !word.starts_with(STATIC_HASH_MARK);
-    let old_format: Vec<&str> = text.split_whitespace().filter(is_not_static_hash).collect();
-    let now = now.filter(|now| now.text.split_whitespace().eq(old_format));
-    now.map_or(text, |now| now.text.clone())
 }

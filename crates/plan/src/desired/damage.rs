@@ -6,7 +6,6 @@ use sdtd_facts::{Facts, HostFacts, is_garbled};
 use crate::hosts::paths::RECORD_SUFFIX;
 
 use super::DesiredInstance;
-use super::config_fingerprint::keep_earlier_fingerprint;
 
 /// Whether a host has a record that can't be parsed.
 #[must_use]
@@ -46,8 +45,7 @@ pub(crate) fn has_sdtd_header(text: &str) -> bool {
 /// Whether the host's fingerprint shows that an instance was deployed as it is desired now.
 pub(crate) fn is_deployed_as_desired(desired: &DesiredInstance, facts: &HostFacts) -> bool {
     let (path, text) = &desired.fingerprint_file;
-    let now = facts.files.get(path);
-    now.is_some_and(|file| file.text == keep_earlier_fingerprint(text.clone(), now))
+    facts.files.get(path).is_some_and(|file| &file.text == text)
 }
 
 /// Whether a file of lines has NULs, or ends within a line.

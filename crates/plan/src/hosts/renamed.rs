@@ -238,7 +238,6 @@ mod tests {
                     ("db.node@b port".to_owned(), "b:1".to_owned()),
                     ("db.mode".to_owned(), "x".to_owned()),
                 ])),
-                has_ledger: true,
                 services: BTreeMap::new(),
                 owns: BTreeSet::new(),
                 data: BTreeSet::new(),

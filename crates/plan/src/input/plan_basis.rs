@@ -43,11 +43,8 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
         add_to_hash(serde_json::to_vec(service));
     }
 
-    // Without drift, the hash equals that of earlier sdtd versions, which did not detect drift.
     let live: Vec<_> = input.live.iter().collect();
-    if !live.is_empty() {
-        add_to_hash(serde_json::to_vec(&live));
-    }
+    add_to_hash(serde_json::to_vec(&live));
 
     for (engine, jobs) in input.jobs {
         for (name, job) in jobs.iter().flatten() {

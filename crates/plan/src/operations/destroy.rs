@@ -200,8 +200,7 @@ fn removal_steps(
     steps
 }
 
-/// Whether another cluster claims a path too, which an earlier version of sdtd allowed. Such a path
-/// is left to the other cluster.
+/// Whether another cluster claims a path too. Such a path is left to the other cluster.
 fn is_shared(facts: &HostFacts, path: &str) -> bool {
     let mut neighbours = facts.neighbours.values();
     neighbours.any(|other| other.ledger.owns_path(path))

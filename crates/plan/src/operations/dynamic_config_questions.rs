@@ -99,7 +99,7 @@ fn dynamic_config_question(
     let unit = facts.units.get(&desired.member.unit)?;
 
     let live = collect_dynamic_config(context, desired, facts);
-    let may_differ = live.may_differ()
-        || compare_fingerprint(desired, facts, unit) != FingerprintDifference::Nothing;
+    let may_differ =
+        live.may_differ() || compare_fingerprint(desired, unit) != FingerprintDifference::Nothing;
     (unit.active && !unit.is_crash_looping() && may_differ).then_some((action, live))
 }

@@ -27,8 +27,7 @@ use super::{Dependency, FoundOperations, Operation, OperationKind};
 /// The text of each host's `record.json`, in which it keeps what the cluster consists of.
 pub type RecordTexts = BTreeMap<HostName, String>;
 
-/// Adds the operation that rewrites each ledger that is damaged, or missing because an earlier
-/// version of sdtd did not write one.
+/// Adds the operation that rewrites each ledger that is damaged.
 pub(crate) fn push_ledger_repair(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let mut batches = Vec::new();
     for (host, facts) in stage.context.listed_hosts_with_facts() {
@@ -39,12 +38,10 @@ pub(crate) fn push_ledger_repair(stage: &StageContext<'_>, found: &mut FoundOper
         // The facts hold only the entries of a damaged ledger, not its text. A garbled `before`
         // matches any content.
         let paths = HostPaths::new(stage.context.cluster, host);
-        let path = paths.ledger_file();
-        let is_damaged = facts.damaged_files.contains(&path);
         let mut steps = StepCollector::default();
         steps.steps.push(Step::File {
-            path,
-            before: is_damaged.then(|| "\0".to_owned()),
+            path: paths.ledger_file(),
+            before: Some("\0".to_owned()),
             after: ledger.to_text(),
             owner: system_file_owner(&paths),
             mode: "0644".to_owned(),

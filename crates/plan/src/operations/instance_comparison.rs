@@ -18,7 +18,7 @@ use sdtd_plan_model::{Step, UnitChange};
 
 use crate::desired::compare::StepCollector;
 use crate::desired::config_fingerprint::{
-    ConfigFingerprint, FingerprintDifference, compare_fingerprint, keep_earlier_fingerprint,
+    ConfigFingerprint, FingerprintDifference, compare_fingerprint,
 };
 use crate::desired::damage::{is_damaged, is_deployed_as_desired};
 use crate::desired::{
@@ -106,7 +106,6 @@ impl RoleContext<'_> {
         }
 
         let (path, text) = desired.fingerprint_file.clone();
-        let text = keep_earlier_fingerprint(text, facts.files.get(&path));
         let fingerprint = sdtd_file(path, text);
         found.steps.add_file(facts, &fingerprint, root.as_ref());
         push_obsolete_file_removal(self.stage, desired, facts, &mut found.steps);
@@ -211,7 +210,7 @@ impl RoleContext<'_> {
             return InstanceChange::Start;
         }
 
-        let difference = compare_fingerprint(desired, facts, &unit);
+        let difference = compare_fingerprint(desired, &unit);
         let need = if has_damaged_configuration(desired, facts) {
             RestartNeed::Because("it may have started with a damaged file".to_owned())
         } else {

@@ -17,7 +17,6 @@ use crate::packages;
 use crate::packages::MissingPackage;
 use crate::packages::extra_files::AddedPackage;
 
-use super::host_preparation::with_temporary_hook;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
@@ -142,61 +141,7 @@ fn push_package(
         }
     }
     steps.add_link(facts, &link, &tree.home);
-    steps.steps.extend(
-        return_packages_to_root(stage, host, facts, service)
-            .into_iter()
-            .flatten(),
-    );
     Ok(())
-}
-
-/// Returns the steps that make root the owner of a service's packages. Earlier versions of sdtd
-/// made the service's user the owner of its packages and of its configuration directory, so the
-/// owner of that directory shows whether this is needed.
-fn return_packages_to_root(
-    stage: &StageContext<'_>,
-    host: &Host,
-    facts: &HostFacts,
-    service: &ServiceName,
-) -> Option<Vec<Step>> {
-    // Trees that are not world-readable hold the service's secret files, and are skipped.
-    const CHOWN_SCRIPT: &str = r#"#!/bin/sh
-exec find "$STORE" -mindepth 1 -maxdepth 1 -type d -user "$OWNER" -perm -o=r \
-  -exec chown -hR 0:0 {} + -exec chmod -R go-w,ug-s {} +
-"#;
-
-    let context = stage.context;
-    let paths = HostPaths::new(context.cluster, host);
-    let user = context
-        .system_user(host, service)
-        .filter(|user| user != "root")?;
-    let config = paths.config_folder(context.catalog.host_folder_name(service));
-    let mut instances = context.placement.instances_on(&host.name);
-    if facts.dirs.get(&config)?.owner != user || !instances.any(|id| id.service == *service) {
-        return None;
-    }
-
-    let hook = format!("{}/return-{service}", paths.state_folder());
-    let marker = format!("{hook}.done");
-    let step = Step::Once {
-        name: "give its packages to root".to_owned(),
-        hook: hook.clone(),
-        marker: marker.clone(),
-        user: None,
-        env: [
-            ("STORE".to_owned(), paths.package_store()),
-            ("OWNER".to_owned(), user),
-        ]
-        .into(),
-        within: 600,
-    };
-    Some(with_temporary_hook(
-        &paths,
-        &hook,
-        &marker,
-        CHOWN_SCRIPT,
-        vec![step],
-    ))
 }
 
 /// Adds the steps that install the packages which the inventory adds to a service.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tracing::debug;
 
 use sdtd_catalog::Catalog;
-use sdtd_facts::{FINALIZED_FORMAT, Facts, FileFact, HostFacts, HostRecord};
+use sdtd_facts::{Facts, FileFact, HostFacts, HostRecord};
 use sdtd_inventory::{Cluster, Host};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -98,9 +98,8 @@ fn record_of_inventory(cluster: &Cluster, host: &HostName, placement: &Placement
             .map(|(name, service)| (name.to_string(), service.version.clone()))
             .collect(),
         prefix: cluster.prefix.as_ref().map(ToString::to_string),
-        has_ledger: true,
         topics: cluster.topics.keys().cloned().collect(),
-        ..HostRecord::empty(FINALIZED_FORMAT, cluster.name.as_str(), host)
+        ..HostRecord::empty(cluster.name.as_str(), host)
     }
 }
 
@@ -151,11 +150,13 @@ fn record_for_host(
     }
 
     let mut services = BTreeMap::new();
-    for (name, of_peer) in &shared.services {
-        let mut footprint = source.recorded_footprint(name, &record, initialized_data);
-        footprint.is_removed = of_peer.is_removed;
-        footprint.external.clone_from(&of_peer.external);
-        services.insert(name.clone(), footprint);
+    for name in shared.versions.keys().filter_map(|name| name.parse().ok()) {
+        let mut footprint = source.derived_footprint(&name, &record, initialized_data);
+        if let Some(of_peer) = shared.services.get(&name) {
+            footprint.is_removed = of_peer.is_removed;
+            footprint.external.clone_from(&of_peer.external);
+        }
+        services.insert(name, footprint);
     }
     HostRecord { services, ..record }
 }

@@ -1,8 +1,7 @@
 //! Describes what a service occupies on a host, for the host's record.
 //!
-//! Records of earlier versions have no footprints, so these are derived from the catalog and the
-//! rest of the record. A path that can't be proved to belong to the service is omitted, and so is
-//! never removed.
+//! The footprints of a damaged record are derived from the catalog and the rest of the rebuilt
+//! record. A path that can't be proved to belong to the service is omitted, and so is never removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,16 +80,13 @@ impl FootprintSource<'_> {
             .unwrap_or_default()
     }
 
-    /// Returns the footprint of a service that the host's record names.
-    pub(crate) fn recorded_footprint(
+    /// Derives the footprint of a service that the host's rebuilt record names.
+    pub(crate) fn derived_footprint(
         self,
         name: &ServiceName,
         record: &HostRecord,
         initialized_data: &InitializedData,
     ) -> ServiceFootprint {
-        if let Some(footprint) = record.services.get(name) {
-            return footprint.clone();
-        }
         let paths = HostPaths::new(self.cluster, self.host);
         let instances: Vec<&InstanceId> = record
             .placement

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sdtd_catalog::{RenderError, hook_environment};
-use sdtd_facts::{FINALIZED_FORMAT, HostAccess, HostRecord, PLAINTEXT_FORMAT, RECORD_FORMAT};
+use sdtd_facts::{HostAccess, HostRecord, RECORD_FORMAT};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -220,16 +220,6 @@ pub(crate) fn new_records(
     let mut security = security_record_during(&input.cluster.security);
     security.previous.take_if(|_| is_stage_end);
 
-    // The format keeps out older sdtd versions, which would switch security off or raise pinned
-    // settings.
-    let format = if !security.is_plain() {
-        RECORD_FORMAT
-    } else if finalized.is_empty() {
-        FINALIZED_FORMAT
-    } else {
-        PLAINTEXT_FORMAT
-    };
-
     let mut hosts: BTreeMap<HostName, HostAccess> = contents
         .hosts
         .iter()
@@ -286,7 +276,7 @@ pub(crate) fn new_records(
         let services = source.desired_footprints(&here)?;
 
         let mut record = HostRecord {
-            format,
+            format: RECORD_FORMAT,
             cluster: input.cluster.name.to_string(),
             host: host.clone(),
             placement: Arc::clone(&placed),
@@ -298,7 +288,6 @@ pub(crate) fn new_records(
             finalized: finalized.clone(),
             fixed: Arc::clone(&fixed),
             security: security.clone(),
-            has_ledger: true,
             owns,
             data: services
                 .values()

@@ -5,9 +5,8 @@
 //! 2. A plan is refused if a foreign object is at a path that it needs (`check/foreign_things.rs`).
 //! 3. Removal deletes the entries of the ledger, one by one.
 //!
-//! Hosts to which an earlier version deployed have no ledger. It is derived here from their record,
-//! and the next deploy writes it. A damaged ledger is completed in the same way. Anything that the
-//! record does not prove to be sdtd's is left alone.
+//! A damaged or deleted ledger is completed here from the host's record, and the next deploy writes
+//! it. Anything that the record does not prove to be sdtd's is left alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,22 +44,16 @@ pub fn derive_missing_ledgers(
             continue;
         };
 
-        let ledger = if facts.ledger.is_none() && !record.has_ledger {
-            debug!(host = %name, "deriving the ledger from the record of an earlier version");
-            ledger_from_record(cluster, catalog, &paths, facts, record)
-        } else if is_torn || has_unclaimed_file(facts, record) {
+        if is_torn || has_unclaimed_file(facts, record) {
             debug!(host = %name, "completing a damaged ledger from the record");
-            let ledger = complete_ledger(cluster, catalog, host, facts, record);
+            facts.ledger = Some(complete_ledger(cluster, catalog, host, facts, record));
             facts.damaged_files.insert(paths.ledger_file());
-            ledger
+            facts.is_ledger_derived = true;
         } else {
             // A run may have been interrupted between writing the record and the first ledger
             // entry.
             facts.ledger.get_or_insert_default();
-            continue;
-        };
-        facts.ledger = Some(ledger);
-        facts.is_ledger_derived = true;
+        }
     }
 }
 

@@ -32,12 +32,11 @@ use super::removed_services::is_deployed;
 const HEADER_LINE: &str =
     "# What this host had before its last change; `sdtd rollback` brings it back.\n";
 
-/// The second and the last line of the file with the previous state. A file written by an earlier
-/// version has neither.
+/// The second and the last line of the file with the previous state.
 const BEGIN_LINE: &str = "begin\n";
 const END_LINE: &str = "\nend\n";
 
-/// The line after a file whose last line has no line break. Earlier versions of sdtd skip it.
+/// The line after a file whose last line has no line break.
 const NO_FINAL_NEWLINE: &str = "no-final-newline";
 
 /// The files and links that a host's last change replaced.
@@ -128,11 +127,9 @@ impl PreviousHostState {
     /// Whether the text of the file is truncated or garbled. A rollback would spread that damage.
     #[must_use]
     pub fn is_damaged(text: &str) -> bool {
-        let is_complete = match text.strip_prefix(HEADER_LINE) {
-            Some(rest) if rest.starts_with(BEGIN_LINE) => rest.ends_with(END_LINE),
-            Some(rest) => rest.ends_with('\n'),
-            None => false,
-        };
+        let is_complete = text
+            .strip_prefix(HEADER_LINE)
+            .is_some_and(|rest| rest.starts_with(BEGIN_LINE) && rest.ends_with(END_LINE));
         !is_complete || text.contains('\0')
     }
 
@@ -551,9 +548,5 @@ mod tests {
             let state = previous("t", text);
             assert_eq!(PreviousHostState::parse(&state.to_text()), state);
         }
-        let earlier_format = "target t\nlink /opt/a /store/a-1-x\nfile /etc/a\n|a=1\n";
-        let mut expected = previous("t", "a=1\n");
-        expected.removed.clear();
-        assert_eq!(PreviousHostState::parse(earlier_format), expected);
     }
 }

@@ -25,7 +25,7 @@ use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 use crate::placement::place_instances;
 
-use super::footprints::{FootprintSource, is_recorded_app};
+use super::footprints::is_recorded_app;
 
 /// A service that has left the inventory, and what remains of it on the hosts.
 #[derive(Debug, Clone)]
@@ -148,7 +148,6 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
         return Vec::new();
     }
 
-    let initialized_data = InitializedData::from_hosts(cluster, facts);
     let mut found: BTreeMap<ServiceName, RemovedService> = BTreeMap::new();
     for host in cluster.hosts.values() {
         let record = facts
@@ -157,13 +156,8 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
         let Some(record) = record.filter(|_| !cluster.replaced.contains_key(&host.name)) else {
             continue;
         };
-        let source = FootprintSource {
-            cluster,
-            catalog: input.catalog,
-            host,
-        };
         for name in unlisted_names(cluster, record) {
-            let footprint = source.recorded_footprint(&name, record, &initialized_data);
+            let footprint = record.services.get(&name).cloned().unwrap_or_default();
             let service = found.entry(name.clone()).or_insert_with(|| RemovedService {
                 deletes_data: input.options.data_to_delete.contains(&name),
                 name: name.clone(),
@@ -179,6 +173,7 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
         }
     }
 
+    let initialized_data = InitializedData::from_hosts(cluster, facts);
     // Stores come first here, since data in a store exist only as long as the store has any.
     let mut sorted: Vec<RemovedService> = Vec::new();
     while let Some(name) = first_without_needs(&found) {

@@ -70,7 +70,6 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
         topic_keys: BTreeMap::new(),
         versions: BTreeMap::new(),
         fixed: Arc::new(keys.into_iter().zip(recorded.map(str::to_owned)).collect()),
-        has_ledger: false,
         services: BTreeMap::new(),
         owns: [].into(),
         data: [].into(),

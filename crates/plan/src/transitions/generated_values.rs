@@ -176,7 +176,6 @@ mod tests {
             topic_keys: BTreeMap::new(),
             versions: BTreeMap::new(),
             fixed: Arc::new(BTreeMap::from([("log.id".to_owned(), id.to_owned())])),
-            has_ledger: true,
             services: BTreeMap::new(),
             owns: [].into(),
             data: [].into(),

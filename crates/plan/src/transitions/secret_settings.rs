@@ -11,7 +11,7 @@
 //! 4. A fixed secret never changes. Records say that it exists, so that a lost one is not generated
 //!    again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde_json::Value as Json;
@@ -27,7 +27,6 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::{HostName, JobName, ServiceName};
 use sdtd_model::job_secret_setting;
-use sdtd_model::security::SecurityPhase;
 
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
@@ -320,62 +319,6 @@ pub(crate) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
                 problems.push(Problem::new(ErrorCode::SecretMissing, cause).with_help(help));
             }
             _ => {}
-        }
-    }
-    problems
-}
-
-/// Refuses to enable authentication for a service of a closed cluster while services that depend on
-/// it run.
-///
-/// That happens if an earlier version of sdtd has closed the cluster. The dependent services would
-/// be rejected until their own rolling restart, and some of them drop rejected requests.
-pub(crate) fn new_login_refusals(input: PlanInput<'_>) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    for secret in secret_settings(input.cluster, input.catalog) {
-        let service = secret.service;
-        let is_closed = input.records().any(|record| {
-            record.security.state.phase == SecurityPhase::Closed
-                && record.has_deployed(service.as_str())
-        });
-        let is_known = input
-            .records()
-            .any(|record| record.fixed.contains_key(&secret.record_key()));
-        if !is_closed || is_known || !secret.spec.fixed || !secret.spec.when.is_always() {
-            continue;
-        }
-
-        let mut running = BTreeSet::new();
-        for id in input
-            .records()
-            .take(1)
-            .flat_map(|record| record.placement.keys())
-        {
-            let needs_it = input
-                .cluster
-                .services
-                .get(&id.service)
-                .is_some_and(|client| client.needs.contains(service));
-            let host = input
-                .cluster
-                .hosts
-                .get(&id.host)
-                .zip(input.facts.get(&id.host));
-            if let Some((host, facts)) = host
-                && needs_it
-                && facts.is_unit_running(&HostPaths::new(input.cluster, host).unit_name(id))
-            {
-                running.insert(&id.service);
-            }
-        }
-        for client in running {
-            let cause =
-                format!("{service} gets a login, and would refuse {client}, which runs without it");
-            let help = format!(
-                "run `sdtd stop --only {client}`, and deploy again: that starts it. Your own programs need the \
-                 password of `sdtd secret {service}` afterwards"
-            );
-            problems.push(Problem::new(ErrorCode::SecurityChangeRefused, cause).with_help(help));
         }
     }
     problems

@@ -252,8 +252,7 @@ fn command_outcome(result: &Result<(), RunError>) -> Outcome {
     let code = failure
         .to_problems()
         .first()
-        .and_then(|problem| problem.code);
-    let code = code.unwrap_or(ErrorCode::HostCommandFailed);
+        .map_or(ErrorCode::HostCommandFailed, |problem| problem.code);
     Outcome::Failed {
         error: Problem::new(code, failure.to_string()),
     }

@@ -44,7 +44,7 @@ pub(super) async fn apply_connector_change(
             ConnectorAction::KeepOnly { .. } => "the removal of connectors".to_owned(),
         };
         match (problem.code, problem.log.as_slice()) {
-            (Some(ErrorCode::JobRequestFailed), [cause, help]) => {
+            (ErrorCode::JobRequestFailed, [cause, help]) => {
                 Problem::new(ErrorCode::ConnectorFailed, format!("{subject}: {cause}"))
                     .with_help(help)
             }

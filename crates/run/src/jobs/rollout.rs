@@ -63,7 +63,7 @@ impl StartFailure {
     /// Any problem but the engine's refusal, such as a lost agent, says nothing about the run, and
     /// stays an error.
     fn from_refusal(problem: Problem) -> Result<Self, Problem> {
-        if problem.code != Some(ErrorCode::JobRequestFailed) {
+        if problem.code != ErrorCode::JobRequestFailed {
             return Err(problem);
         }
         Ok(Self {
@@ -129,7 +129,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
             let run = record.run.clone();
             let fallback = fallback.clone();
             match self.try_version_or_fall_back(run, fallback, within).await {
-                Err(problem) if problem.code != Some(ErrorCode::JobDoesNotRun) => {
+                Err(problem) if problem.code != ErrorCode::JobDoesNotRun => {
                     return Err(problem);
                 }
                 _ => observed = self.observe_job().await?,
@@ -434,7 +434,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
             .within(ENGINE_TIMEOUT * self.patience);
         loop {
             let problem = match self.ask_agent(AgentRequest::Status { run }).await {
-                Err(problem) if problem.code == Some(ErrorCode::JobRequestFailed) => problem,
+                Err(problem) if problem.code == ErrorCode::JobRequestFailed => problem,
                 response => return response,
             };
             let Some(pause) = retry.next_pause(&problem.cause) else {
@@ -736,7 +736,7 @@ mod tests {
             let mut engine = SimulatedEngine::default();
             engine.deploy("old").await.unwrap();
             let problem = engine.deploy(program).await.unwrap_err();
-            assert_eq!(problem.code, Some(ErrorCode::JobDoesNotRun));
+            assert_eq!(problem.code, ErrorCode::JobDoesNotRun);
             assert_eq!(problem.log, ["the cause"]);
             assert_eq!(
                 engine.runs.len() == 1,

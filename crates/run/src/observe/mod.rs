@@ -24,7 +24,6 @@ pub use security::{check_certificates, security_notes};
 
 use tracing::debug;
 
-use sdtd_facts::FactsError;
 use sdtd_host::{HostError, host_problem, host_problems};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
@@ -122,7 +121,7 @@ pub fn dead_host_advice(rule: &str, missing: &[(HostName, HostError)]) -> Option
 }
 
 /// Emits an event for each host, and returns their errors as one failure. That is a refusal if all
-/// of them only need a newer sdtd.
+/// of them only need another version of sdtd.
 #[must_use]
 pub fn report_unreachable_hosts(events: &EventSink, failed: &[(HostName, HostError)]) -> RunError {
     for (host, error) in failed {
@@ -132,10 +131,10 @@ pub fn report_unreachable_hosts(events: &EventSink, failed: &[(HostName, HostErr
         });
     }
 
-    let needs_newer_sdtd = failed
+    let needs_other_version = failed
         .iter()
-        .all(|(_, error)| matches!(error, HostError::Facts(FactsError::Newer(_))));
-    if needs_newer_sdtd {
+        .all(|(_, error)| error.code() == ErrorCode::HostRecordFormat);
+    if needs_other_version {
         RunError::Refused(host_problems(failed))
     } else {
         RunError::Unreachable(host_problems(failed))

@@ -140,7 +140,7 @@ fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostC
         what: TOOLS_CHECK,
         host,
         verdict,
-        code: problem.code,
+        code: Some(problem.code),
         found: problem.cause.clone(),
         help: problem.help.clone(),
         fix: None,

@@ -64,8 +64,7 @@ pub struct StepMeasurement {
     pub had_lagging_replicas: bool,
     /// The hosts and instances that did not respond at some time, with the cause.
     pub missing: BTreeMap<String, String>,
-    /// The acknowledged writes in each whole second. Results of earlier versions lack this field.
-    #[serde(default)]
+    /// The acknowledged writes in each whole second.
     pub series: Vec<SecondMeasurement>,
 }
 

@@ -50,7 +50,7 @@ mod tests {
         assert_eq!(find_code("sdtd-lock-01").ok(), Some(ErrorCode::LockHeld));
         let failure = find_code("SDTD-LOK-01").expect_err("there is none");
         let problem = &failure.problems[0];
-        assert_eq!(problem.code, Some(ErrorCode::InvalidArgument));
+        assert_eq!(problem.code, ErrorCode::InvalidArgument);
         let help = problem.help.as_deref();
         assert_eq!(help, Some("did you mean `SDTD-LOCK-01`?"));
     }

@@ -208,7 +208,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     if let Some(note) = pending_addresses_note(input) {
         unfinished.push(note);
         // The refused clients are the instances themselves: their certificates have old addresses.
-        security.retain(|note| note.code != Some(ErrorCode::ClientRefused));
+        security.retain(|note| note.code != ErrorCode::ClientRefused);
     }
     let restores = find_unfinished_restores(input);
     unfinished.extend(

@@ -247,7 +247,8 @@ fn print_checks(
         for (hosts, check) in
             group_equal_checks(of_kind().filter(|c| c.verdict != CheckVerdict::Pass))
         {
-            let found = format!("{hosts}: {}{}", check.found, code_suffix(check.code));
+            let code = check.code.map(code_suffix).unwrap_or_default();
+            let found = format!("{hosts}: {}{code}", check.found);
             let mark = match check.verdict {
                 CheckVerdict::Fail => StatusMark::Failed,
                 _ => StatusMark::Warning,

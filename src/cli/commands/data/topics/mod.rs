@@ -612,7 +612,7 @@ mod tests {
         let shown = ["replicas 2 -> 3"];
         assert_eq!(check_no_new_changes(&shown, Ok(Vec::new())), Ok(()));
         let refusal = check_no_new_changes(&shown, Ok(vec!["replicas 4 -> 3"])).unwrap_err();
-        assert_eq!(refusal.code, Some(ErrorCode::PlanOutdated));
+        assert_eq!(refusal.code, ErrorCode::PlanOutdated);
     }
 
     #[test]
