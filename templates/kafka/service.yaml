@@ -238,6 +238,15 @@ warns:
     below: "services.zookeeper.config.minSessionTimeout | default(2 * services.zookeeper.config.tickTime | default(2000))"
     because: "the ZooKeeper servers do not allow {{ value }} ms and change it to {{ limit }}"
     help: "write `{{ key }}: {{ limit }}`, or change `minSessionTimeout` or `maxSessionTimeout` under `config` of `zookeeper`"
+  # When a running broker switches between a KRaft and a ZooKeeper controller, its alter-partition thread can die of
+  # "A metric named ... already exists" (NodeToControllerRequestThread.maybeResetNetworkClient, seen in 3.9.2). That broker then
+  # expands no ISR. Its restart may leave a single replica in sync, which no gate allows, so the user decides.
+  - when: { mode: [controllers-beside, brokers-registered, both, brokers-moved] }
+    because: a known fault of the service can stall the migration of `kafka.mode`
+    help: >-
+      if a broker is "catching up" for minutes although little is written, a leader is stuck: the message says "led by HOST".
+      Press Ctrl-C, run `sdtd stop --only kafka.broker@HOST` and `sdtd start --only kafka.broker@HOST`,
+      and repeat the command. Writes can fail while that broker is stopped
 settings:
   mode:
     type: text
@@ -264,13 +273,6 @@ settings:
           # Brokers run in KRaft mode, and no longer use ZooKeeper.
           - { value: brokers-moved, before_next: *moved }
         undo: { text: give the metadata back to ZooKeeper, hook: hooks/unmove.sh, within: 120 }
-        # When a running broker switches between a KRaft and a ZooKeeper controller, its alter-partition thread can die of
-        # "A metric named ... already exists" (NodeToControllerRequestThread.maybeResetNetworkClient, seen in 3.9.2). That broker then
-        # expands no ISR. Its restart may leave a single replica in sync, which no gate allows, so the user decides.
-        stall_help: >-
-          if a broker is "catching up" for minutes although little is written, a leader is stuck: the message says "led by HOST".
-          Press Ctrl-C, run `sdtd stop --only kafka.broker@HOST` and `sdtd start --only kafka.broker@HOST`,
-          and repeat the command. Writes can fail while that broker is stopped
   combined:
     type: boolean
     help: whether brokers are also the controllers, in the same process; can't change after the first deployment

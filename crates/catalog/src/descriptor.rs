@@ -94,7 +94,9 @@ pub struct ServiceDescriptor {
     /// Combinations of settings, or of upstream keys, that are refused, each with the reason.
     #[serde(default)]
     pub refuses: Vec<SettingConflict>,
-    /// Combinations of settings, or of upstream keys, that give a warning, each with the reason.
+    /// Combinations of settings, or of upstream keys, that give a warning, each with the reason. A
+    /// rule whose `when` needs an intermediate value of a migration is shown before that migration
+    /// is undone, and while it is interrupted.
     #[serde(default)]
     pub warns: Vec<SettingConflict>,
     /// The upstream keys that a user may set under `config:`. Without this key, `config:` is

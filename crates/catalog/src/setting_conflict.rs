@@ -73,6 +73,12 @@ impl SettingConflict {
         !self.keys.is_empty()
     }
 
+    /// Whether the rule is about settings alone, and neither about keys nor about placement.
+    #[must_use]
+    pub fn checks_only_settings(&self) -> bool {
+        !self.checks_keys() && self.on_different_hosts.is_empty()
+    }
+
     /// Checks that the rule has a condition, that its parts fit together, and that its expressions
     /// compile. The error says what is wrong.
     pub(super) fn validate(&self) -> Result<(), String> {
@@ -93,7 +99,7 @@ impl SettingConflict {
         if self.checks_keys() && !self.on_different_hosts.is_empty() {
             return Err("`keys` excludes `on_different_hosts`".to_owned());
         }
-        if !self.checks_keys() && self.on_different_hosts.is_empty() && self.when.is_always() {
+        if self.checks_only_settings() && self.when.is_always() {
             return Err("write `when`, `on_different_hosts` or `keys`".to_owned());
         }
 

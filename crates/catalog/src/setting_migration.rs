@@ -35,11 +35,6 @@ pub struct SettingMigration {
     /// intermediate values have stopped.
     #[serde(default)]
     pub undo: Option<MigrationUndoHook>,
-    /// What users do if a known fault of the service stalls the migration. Shown before it is
-    /// undone, and while it is interrupted. For services whose members can get stuck when they
-    /// switch to another coordinator.
-    #[serde(default)]
-    pub stall_help: Option<String>,
 }
 
 /// An intermediate value of a migration.

@@ -396,9 +396,7 @@ fn check_setting_combinations(
     service: &Service,
 ) {
     let applies = |refusal: &&SettingConflict| {
-        refusal.on_different_hosts.is_empty()
-            && !refusal.checks_keys()
-            && refusal.when.holds_with(&service.settings)
+        refusal.checks_only_settings() && refusal.when.holds_with(&service.settings)
     };
     let cause = |refusal: &SettingConflict| format!("`{}`: {}", context.name, refusal.because);
     for refusal in context.descriptor().refuses.iter().filter(applies) {

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 
 use sdtd_catalog::Catalog;
-use sdtd_catalog::descriptor::{SettingKind, SettingMigration, SettingSpec};
+use sdtd_catalog::descriptor::{SettingConflict, SettingKind, SettingMigration, SettingSpec};
 use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_inventory::{Cluster, RolePlacement, Service, sort_by_dependency};
 use sdtd_model::error_code::ErrorCode;
@@ -602,7 +602,12 @@ fn recorded_notes_of_service(input: PlanInput<'_>, service: &Service) -> Vec<Pro
                 migration,
                 &at,
             ));
-            all.extend(stall_note(&key, migration));
+            all.extend(intermediate_warnings(
+                input.catalog,
+                service,
+                setting_name,
+                migration,
+            ));
         }
     }
     all
@@ -650,11 +655,32 @@ fn interrupted_migration_note(
     .with_help(help)
 }
 
-/// Says what to do if a migration stalls; `None` if its descriptor knows of no such fault.
-fn stall_note(key: &str, migration: &SettingMigration) -> Option<Problem> {
-    let help = migration.stall_help.as_ref()?;
-    let cause = format!("a known fault of the service can stall the migration of `{key}`");
-    Some(Problem::new(ErrorCode::MigrationMayStall, cause).with_help(help))
+/// Returns the descriptor's `warns` that apply only with an intermediate value of a migration. The
+/// inventory never has such a value, so its validation does not report them.
+fn intermediate_warnings(
+    catalog: &Catalog,
+    service: &Service,
+    setting: &str,
+    migration: &SettingMigration,
+) -> Vec<Problem> {
+    let holds_with_value = |rule: &SettingConflict, value: &str| {
+        let mut settings = service.settings.clone();
+        settings.insert(setting.to_owned(), value.into());
+        rule.when.holds_with(&settings)
+    };
+
+    let folder = catalog.service_folder(&service.name);
+    let rules = folder.into_iter().flat_map(|f| &f.descriptor.warns);
+    rules
+        .filter(|rule| rule.checks_only_settings())
+        .filter(|rule| {
+            let mut values = migration.through.iter().map(|step| step.value.as_str());
+            values.any(|value| holds_with_value(rule, value))
+                && !holds_with_value(rule, &migration.from)
+                && !holds_with_value(rule, &migration.to)
+        })
+        .map(|rule| Problem::new(ErrorCode::MigrationMayStall, &rule.because).with_help(&rule.help))
+        .collect()
 }
 
 /// Warns of migrations that the plan finalizes, since they can't go back afterwards, and of those
@@ -665,7 +691,12 @@ pub(crate) fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     for migrating in settings_of_plan(input) {
         let key = setting_key(&migrating.service.name, migrating.setting);
         if migrating.goal == migrating.migration.from {
-            warnings.extend(stall_note(&key, migrating.migration));
+            warnings.extend(intermediate_warnings(
+                input.catalog,
+                migrating.service,
+                migrating.setting,
+                migrating.migration,
+            ));
         }
         if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {
             let cause = format!(
