@@ -95,7 +95,6 @@ ignored_env:
   HBASE_REGIONSERVER_OPTS: *options
   HBASE_JMX_*: *options
   SERVER_GC_OPTS: *options
-has_remote_data: true
 backup: { hook: hooks/backup.sh, restore_by: rehearsal }
 external_state:
   # A master does not find the tables again without its znodes.

@@ -306,7 +306,7 @@ fn list_other_data(session: &Session) -> Vec<&ServiceName> {
             continue;
         };
         let mut roles = descriptor.roles_with(&service.settings);
-        let has_data = descriptor.has_remote_data || roles.any(|(_, role)| role.data.is_some());
+        let has_data = roles.any(|(_, role)| role.data.is_some());
         if has_data && !is_store(session, name) {
             names.push(name);
         }

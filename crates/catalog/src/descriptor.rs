@@ -165,10 +165,6 @@ pub struct ServiceDescriptor {
     /// How `sdtd backup` saves the service's data. A service with `topics` does not need this key.
     #[serde(default)]
     pub backup: Option<BackupSpec>,
-    /// Whether the service has data although no role has `data`, so that `sdtd backup` reports that
-    /// these data are omitted. For services that keep their data in another service.
-    #[serde(default)]
-    pub has_remote_data: bool,
     /// The state that the service stores outside the data directories of its roles, such as in a
     /// dependency. When the service is removed, this state is deleted, or kept with its data.
     #[serde(default)]
