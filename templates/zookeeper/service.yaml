@@ -34,7 +34,6 @@ config:
     group.*: sdtd lists the servers statically
     weight.*: sdtd lists the servers statically
     reconfigEnabled: sdtd lists the servers statically and changes them one at a time
-  required_values: { 4lw.commands.whitelist: [isro, mntr, ruok, srvr] }
 # Defaults in these rules are those of zoo.cfg.j2; other services' rules for their session timeouts have them too.
 refuses:
   - keys: [minSessionTimeout]

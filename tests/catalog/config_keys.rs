@@ -1,8 +1,13 @@
-//! Upstream configuration keys in descriptors: rules name only known keys, and `required_values`
-//! has every command that probes send.
+//! Upstream configuration keys in descriptors: rules name only known keys, and ZooKeeper allows
+//! every command that its probes send.
+
+use std::collections::BTreeMap;
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::{KeyScope, parse_known_keys};
+
+use crate::support::plans::{catalog, cluster};
+use crate::support::rendered::Rendered;
 
 use super::descriptors::{for_each_service, probes_of_role};
 
@@ -23,7 +28,7 @@ fn rules_name_only_known_keys() {
 
         let service_rules = rules().filter(|rule| rule.keys_of == KeyScope::Service);
         let keys = service_rules.flat_map(|rule| &rule.keys);
-        let mut keys: Vec<&str> = keys.map(String::as_str).collect();
+        let keys: Vec<&str> = keys.map(String::as_str).collect();
         let Some(config) = &descriptor.config else {
             assert!(
                 keys.is_empty(),
@@ -31,7 +36,6 @@ fn rules_name_only_known_keys() {
             );
             return;
         };
-        keys.extend(config.required_values.keys().map(String::as_str));
         let known = folder.text_file(&config.known_keys).unwrap_or_default();
         for key in keys {
             let matches_wildcard =
@@ -47,25 +51,46 @@ fn rules_name_only_known_keys() {
     });
 }
 
-#[test]
-fn required_values_include_every_command_that_probes_send() {
-    for_each_service(|name, folder| {
-        let config = folder.descriptor.config.iter();
-        let lists = config.flat_map(|config| config.required_values.values());
-        let required: Vec<&String> = lists.flatten().collect();
-        if required.is_empty() {
-            return;
-        }
+/// Returns ZooKeeper's allowlist of commands in `zoo.cfg`, given the one in the inventory.
+fn render_allowlist(given: &str) -> String {
+    let catalog = catalog();
+    let text = format!(
+        "cluster: c\nhosts: {{ a: 10.0.0.1 }}\nservices:\n  \
+         zookeeper: {{ servers: 1, config: {{ 4lw.commands.whitelist: '{given}' }} }}"
+    );
+    let cluster = cluster(&text, &catalog);
+    let hosts = cluster.hosts.keys();
+    let memory: BTreeMap<_, _> = hosts.map(|host| (host.clone(), 2048)).collect();
 
-        for role in folder.descriptor.roles.values() {
-            for probe in probes_of_role(role) {
-                if let Probe::Send { text, .. } = probe {
-                    assert!(
-                        required.contains(&text),
-                        "{name} sends `{text}`, which `required_values` lacks"
-                    );
-                }
-            }
+    let rendered = Rendered::new(&cluster, &catalog, &"a".parse().unwrap(), &memory);
+    rendered.keys("zoo.cfg")["4lw.commands.whitelist"].to_owned()
+}
+
+#[test]
+fn zookeepers_allowlist_is_completed_only_if_it_lacks_a_command() {
+    for (given, expected) in [
+        ("stat, ruok", "stat,ruok,isro,mntr,srvr"),
+        ("", "isro,mntr,ruok,srvr"),
+        ("srvr , isro, ruok,mntr", "srvr , isro, ruok,mntr"),
+        ("*", "*"),
+        ("stat, *", "stat, *"),
+    ] {
+        assert_eq!(render_allowlist(given), expected, "{given}");
+    }
+}
+
+#[test]
+fn zookeeper_allows_every_command_that_its_probes_send() {
+    let allowlist = render_allowlist("stat");
+    let catalog = catalog();
+    let folder = catalog
+        .service_folder(&"zookeeper".parse().unwrap())
+        .unwrap();
+
+    for probe in folder.descriptor.roles.values().flat_map(probes_of_role) {
+        if let Probe::Send { text, .. } = probe {
+            let is_allowed = allowlist.split(',').any(|command| command == text);
+            assert!(is_allowed, "`{text}` is not in {allowlist}");
         }
-    });
+    }
 }

@@ -1,7 +1,6 @@
-//! The upstream keys of a service: which ones a user may set, which only the templates set, and
-//! which sdtd completes.
+//! The upstream keys of a service: which ones a user may set, and which only the templates set.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,11 +18,6 @@ pub struct ConfigKeys {
     /// error with that reason.
     #[serde(default)]
     pub reserved: BTreeMap<String, ReservedKey>,
-    /// Values that a comma-separated list must contain, by key, for services that respond only to
-    /// the checks on such an allowlist. Missing values are added to the list in the inventory; `*`
-    /// contains all values.
-    #[serde(default)]
-    pub required_values: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A key that only the templates set: the reason, optionally with what to write instead.
@@ -73,56 +67,4 @@ pub fn parse_known_keys(text: &str) -> impl Iterator<Item = (&str, &str)> {
         .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
         .map(|line| line.split_once(' ').unwrap_or((line, "")))
-}
-
-impl ConfigKeys {
-    /// Appends missing `required_values` to the comma-separated lists that `config` sets.
-    /// A list that has `*` lacks none.
-    pub fn add_required_values(&self, config: &mut BTreeMap<String, String>) {
-        for (key, needed) in &self.required_values {
-            let Some(value) = config.get_mut(key) else {
-                continue;
-            };
-
-            let given: Vec<&str> = value.split(',').map(str::trim).collect();
-            let missing: Vec<&str> = needed
-                .iter()
-                .map(String::as_str)
-                .filter(|item| !given.contains(item))
-                .collect();
-            // Leave a complete list exactly as the user wrote it, including whitespace.
-            if missing.is_empty() || given.contains(&"*") {
-                continue;
-            }
-
-            let given = given.into_iter().filter(|item| !item.is_empty());
-            *value = given.chain(missing).collect::<Vec<_>>().join(",");
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn missing_required_values_are_appended_once() {
-        let text = "{ known_keys: k, required_values: { words: [ruok, srvr] } }";
-        let keys: ConfigKeys = serde_yaml::from_str(text).expect("good words");
-        for (given, wanted) in [
-            ("stat, ruok", "stat,ruok,srvr"),
-            ("srvr", "srvr,ruok"),
-            ("", "ruok,srvr"),
-            ("srvr , stat, ruok", "srvr , stat, ruok"),
-            ("*", "*"),
-            ("stat, *", "stat, *"),
-        ] {
-            let mut config = BTreeMap::from([("words".to_owned(), given.to_owned())]);
-            keys.add_required_values(&mut config);
-            assert_eq!(config["words"], wanted, "{given}");
-        }
-        let mut config = BTreeMap::new();
-        keys.add_required_values(&mut config);
-        assert!(config.is_empty());
-    }
 }

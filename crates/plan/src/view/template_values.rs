@@ -190,9 +190,6 @@ impl RenderContext<'_> {
         let mut config = service.config.clone();
         let host_override = service.hosts.get(&host.name);
         config.extend(host_override.map(|o| o.config.clone()).unwrap_or_default());
-        if let Some(keys) = &service_context.folder.descriptor.config {
-            keys.add_required_values(&mut config);
-        }
 
         // A value may name an added file as `{NAME}`.
         let extra = self.extra_files(service_context, host);
