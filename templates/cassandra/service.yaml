@@ -123,7 +123,7 @@ security:
     jmx: control the server
   local_ports: [jmx]
   reserved_keys: [server_encryption_options, server_encryption_options*]
-backup: { hook: hooks/backup.sh, sharded: true }
+backup: { hook: hooks/backup.sh, layout: sharded }
 roles:
   server:
     count: { key: { name: servers, default: 3 } }

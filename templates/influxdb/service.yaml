@@ -43,7 +43,7 @@ shell:
   command: influx
   env: { INFLUX_USERNAME: admin, INFLUX_PASSWORD: "{{ service.password }}" }
   setup: files/shell.sh.j2
-backup: { hook: hooks/backup.sh, restore_on_each: true, restore_by: rehearsal }
+backup: { hook: hooks/backup.sh, layout: copies, restore_by: rehearsal }
 security:
   exposure:
     http: "{{ 'read counters' if security.is_closed else 'read and delete all data' }}"

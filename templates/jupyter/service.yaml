@@ -20,7 +20,7 @@ settings:
   spark: { type: boolean, help: "whether notebooks can use the cluster's Spark; this installs Java and Spark on its host", default: false, default_with: { spark: true } }
   kafka_password: { type: secret, help: "the password of its login in Kafka" }
 login: { password: kafka_password, read: ["*"], write: [notebook-*], manage: [notebook-*], groups: ["*"] }
-backup: { hook: hooks/backup.sh, dump_each: true, restore_by: swap }
+backup: { hook: hooks/backup.sh, layout: separate, restore_by: swap }
 security:
   exposure:
     http: ""

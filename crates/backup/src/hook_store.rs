@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tracing::debug;
 
-use sdtd_catalog::descriptor::{BackupSpec, RestoreMethod};
+use sdtd_catalog::descriptor::{BackupSpec, DataLayout, RestoreMethod};
 use sdtd_driver::ProbeAnswer;
 use sdtd_host::hook_command;
 use sdtd_model::error_code::ErrorCode;
@@ -41,7 +41,7 @@ impl HookStore<'_> {
     /// their own copy of the data, the one with the most records is first.
     pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
         let (mut instances, reasons) = self.find_usable_instances().await;
-        if self.spec.restore_on_each && instances.len() > 1 {
+        if self.spec.layout == DataLayout::Copies && instances.len() > 1 {
             instances = self.sort_fullest_first(instances).await;
         }
 
@@ -246,7 +246,7 @@ impl HookStore<'_> {
     }
 
     fn name_of(&self, instance: &InstanceView) -> String {
-        if self.spec.restore_on_each || self.spec.dump_each {
+        if matches!(self.spec.layout, DataLayout::Copies | DataLayout::Separate) {
             instance.id.to_string()
         } else {
             self.service.to_string()
@@ -260,7 +260,7 @@ impl HookStore<'_> {
 
     /// Returns all instances if each needs the data, or else the first usable one.
     async fn find_restore_targets(&self) -> Result<Vec<&InstanceView>, Problem> {
-        if self.spec.restore_on_each {
+        if self.spec.layout == DataLayout::Copies {
             // Include unhealthy instances: an instance may be unhealthy just because it lacks data
             // that another instance has already been given.
             return Ok(self.candidates().collect());
@@ -294,7 +294,7 @@ impl HookStore<'_> {
         if !self.prober.connected_hosts.contains_key(&instance.id.host) {
             return Some("its host is unreachable".to_owned());
         }
-        if self.spec.dump_each {
+        if self.spec.layout == DataLayout::Separate {
             return None;
         }
 

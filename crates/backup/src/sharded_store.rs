@@ -21,7 +21,7 @@ use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
 /// How many missing hosts, and how many of their tables, a message lists.
 const MAX_LISTED_NAMES: usize = 20;
 
-/// A running service whose backup hook is `sharded`.
+/// A running service whose backups have the layout `sharded`.
 pub(crate) struct ShardedStore<'a> {
     pub hook: HookStore<'a>,
 }

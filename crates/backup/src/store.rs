@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sdtd_catalog::ServiceDescriptor;
-use sdtd_catalog::descriptor::RestoreMethod;
+use sdtd_catalog::descriptor::{DataLayout, RestoreMethod};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::id::{InstanceId, ServiceName};
@@ -55,7 +55,7 @@ impl<'a> Store<'a> {
                 instance,
                 spec,
             };
-            if spec.sharded {
+            if spec.layout == DataLayout::Sharded {
                 StoreAccess::Shards(ShardedStore { hook })
             } else {
                 StoreAccess::Hook(hook)
@@ -200,7 +200,7 @@ pub(crate) fn emit_step(session: &Session, name: &str, step: &str, outcome: Outc
 /// Whether each instance of a service has data, and so a dump, of its own.
 pub(crate) fn has_dump_for_each(session: &Session, service: &ServiceName) -> bool {
     let spec = descriptor_of(session, service).and_then(|descriptor| descriptor.backup.as_ref());
-    spec.is_some_and(|spec| spec.dump_each)
+    spec.is_some_and(|spec| spec.layout == DataLayout::Separate)
 }
 
 /// Returns the descriptor of a service of the inventory.

@@ -15,19 +15,9 @@ pub struct BackupSpec {
     /// their progress. The recorded progress is then never ahead of the other stores' data.
     #[serde(default)]
     pub dump_first: bool,
-    /// Whether the dump is restored on each instance, for services whose instances do not replicate
-    /// each other's data.
+    /// How the data are distributed among the instances.
     #[serde(default)]
-    pub restore_on_each: bool,
-    /// Whether each instance has its own data, and so its own dump, for services whose data are
-    /// plain files. The hook then also runs while the instance is stopped, which is the case during
-    /// a restore.
-    #[serde(default)]
-    pub dump_each: bool,
-    /// Whether a dump needs a part from each instance, for services that shard their data across
-    /// all instances. All parts are restored through one instance, sequentially.
-    #[serde(default)]
-    pub sharded: bool,
+    pub layout: DataLayout,
     /// Whether the hook gets the action `rewind` after a store that the service depends on was
     /// restored. For services that keep track of the changes that they have made to another store.
     #[serde(default)]
@@ -35,6 +25,24 @@ pub struct BackupSpec {
     /// How the hook replaces the data.
     #[serde(default)]
     pub restore_by: RestoreMethod,
+}
+
+/// How the data of a service are distributed among its instances.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DataLayout {
+    /// All data can be dumped and restored through any one instance.
+    #[default]
+    Shared,
+    /// Each instance has a copy of the data, but the instances do not replicate each other. The
+    /// copy with the most records is dumped, and the dump is restored on each instance.
+    Copies,
+    /// Each instance has its own data in plain files, and so its own dump. The hook also runs while
+    /// the instance is stopped, which is the case during a restore.
+    Separate,
+    /// A dump needs a part from each instance. All parts are restored through one instance,
+    /// sequentially.
+    Sharded,
 }
 
 /// How a backup hook replaces the data of its service.

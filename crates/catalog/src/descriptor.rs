@@ -20,7 +20,7 @@ use sdtd_model::secret::is_secret_key;
 
 use super::release_line::{names_version, release_line, version_numbers};
 
-pub use super::backup_spec::{BackupSpec, RestoreMethod};
+pub use super::backup_spec::{BackupSpec, DataLayout, RestoreMethod};
 pub use super::client_address::ClientAddressSpec;
 pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey, parse_known_keys};
 pub use super::connector_spec::{ConnectorClassSpec, ConnectorEngineSpec};
