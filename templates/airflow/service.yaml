@@ -78,7 +78,7 @@ roles:
       - &hostname { template: programs/sdtd_host.py, path: "{{ paths.config }}/python/sdtd_host.py" }
     run:
       command: &run [/usr/bin/python3, "{{ paths.config }}/control.py", "{{ instance.role }}", run]
-      always_restart: true
+      restart_policy: always
       # The first start compiles the libraries and creates the tables.
       ready_within: 900
     ready:
@@ -107,7 +107,7 @@ roles:
     run:
       command: *run
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", scheduler, copy-dags]
-      always_restart: true
+      restart_policy: always
       # A stopping scheduler waits for its tasks. After a minute without its heartbeat, another scheduler restarts them anyway.
       stops_own_children: true
       stop_within: 60
@@ -125,7 +125,7 @@ roles:
     tls: {}
     memory: { overhead: 160 }
     files: [*settings, *control, *host, *hostname]
-    run: { command: *run, always_restart: true, ready_within: 900 }
+    run: { command: *run, restart_policy: always, ready_within: 900 }
     # The processor has no port, and the API servers report only whether any processor works.
     ready: &processor_ready [{ exec: { hook: hooks/heartbeat.sh, within: 60 } }]
     # The processor logs these lines every 15 seconds.

@@ -62,7 +62,7 @@ roles:
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", write-welcome]
       tmp_folder: "{{ paths.tmp }}"
       # An API request can shut the server down with exit code 0.
-      always_restart: true
+      restart_policy: always
       # The first start compiles the libraries.
       ready_within: 300
     ready: &answers [&version { http: { port: http, path: /api, pattern: '"version": "[^"]+"' } }]

@@ -228,7 +228,7 @@ roles:
         PYTHONPATH: "{% if service.python %}{{ services.pyspark.home }}/lib/pyspark.zip:{{ services.pyspark.home }}/lib/py4j-{{ release.py4j }}-src.zip{% endif %}"
       stops_own_children: true
       # A master that loses its connection to ZooKeeper ends with exit code 0.
-      always_restart: true
+      restart_policy: always
       ready_within: 300
     ready:
       - &state { http: { port: master-http, path: /json/status, pattern: '"status" : "(ALIVE|STANDBY)"', otherwise: the master is recovering its workers and applications } }

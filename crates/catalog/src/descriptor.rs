@@ -34,8 +34,8 @@ pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
 pub use super::role_spec::{
     CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
-    MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartSpec, RoleFileSpec,
-    RoleSpec, StatusProbes, UnhealthyRestartSpec,
+    MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartPolicy, RestartSpec,
+    RoleFileSpec, RoleSpec, StatusProbes, UnhealthyRestartSpec,
 };
 pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
 pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};

@@ -462,15 +462,9 @@ pub struct ProcessSpec {
     /// processes that it may trace.
     #[serde(default)]
     pub sees_all_processes: bool,
-    /// Whether the process is also restarted after exit code 0, for services that exit with that
-    /// code when they lose an election.
+    /// When the process is started again after it has exited.
     #[serde(default)]
-    pub always_restart: bool,
-    /// Whether a local host never restarts the process after it has exited during a deploy, for
-    /// services that must not do their work twice. Such services exit with code 0, so that systemd
-    /// does not restart them either.
-    #[serde(default)]
-    pub starts_once: bool,
+    pub restart_policy: RestartPolicy,
     /// Linux capabilities that the process gets although it does not run as root, such as
     /// `CAP_NET_BIND_SERVICE` for ports below 1024. For processes that would otherwise need root.
     #[serde(default)]
@@ -493,6 +487,20 @@ pub struct ProcessSpec {
     /// The systemd units that must start before the process, such as `time-sync.target`.
     #[serde(default)]
     pub after_units: Vec<String>,
+}
+
+/// When a process is started again after it has exited.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum RestartPolicy {
+    /// After a failure. During a deploy on a local host, after any exit.
+    #[default]
+    OnFailure,
+    /// Also after exit code 0, for services that exit with that code when they lose an election.
+    Always,
+    /// Not after exit code 0, and never on a local host, for programs that must not do their work
+    /// twice. Such programs must exit with code 0 even if they fail, or systemd restarts them.
+    Once,
 }
 
 /// A signal that makes a process reload its files: SIGHUP, SIGUSR1 or SIGUSR2.

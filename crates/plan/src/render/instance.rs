@@ -3,7 +3,9 @@
 use minijinja::value::{Serde, Value};
 use serde_json::json;
 
-use sdtd_catalog::descriptor::{FileChangeAction, InitStepScope, RoleFileSpec, RoleSpec};
+use sdtd_catalog::descriptor::{
+    FileChangeAction, InitStepScope, RestartPolicy, RoleFileSpec, RoleSpec,
+};
 use sdtd_catalog::{DynamicKeys, RenderError, parse_dynamic_keys};
 use sdtd_inventory::HostConnection;
 use sdtd_model::id::InstanceId;
@@ -281,7 +283,8 @@ impl RenderContext<'_> {
             "before_start": self.render_words(&place, values, &role.run.before_start)?,
             "tmp": self.render_words(&place, values, role.run.tmp_folder.as_slice())?.pop(),
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
-            "always_restart": role.run.always_restart, "has_java_launcher": java_launcher.is_some(),
+            "always_restart": role.run.restart_policy == RestartPolicy::Always,
+            "has_java_launcher": java_launcher.is_some(),
             "is_monitor": role.monitor.is_some(), "sees_all_processes": role.run.sees_all_processes,
             "app_memory_mb": self.cluster.apps.get(&member.id.service).map(|app| app.memory_mb),
             "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),

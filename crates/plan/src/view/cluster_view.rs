@@ -8,6 +8,7 @@ use minijinja::value::{Serde, Value};
 use tracing::debug;
 
 use sdtd_catalog::RoleSpec;
+use sdtd_catalog::descriptor::RestartPolicy;
 use sdtd_inventory::Service;
 use sdtd_model::id::RoleName;
 use sdtd_plan_model::{ClusterView, MonitorAccess, RoleRef, RoleView};
@@ -130,7 +131,7 @@ fn role_view(
         ready: role_spec.ready.clone(),
         ready_within: role_spec.run.ready_within,
         stop_within: role_spec.run.stop_within,
-        starts_once: role_spec.run.starts_once,
+        starts_once: role_spec.run.restart_policy == RestartPolicy::Once,
         hidden_log_lines: role_spec.hidden_log_lines.clone(),
     }
 }
