@@ -333,8 +333,6 @@ ignored_env:
   KAFKA_*: *options
   EXTRA_ARGS: *options
 topics: kafka/topics
-outage: kafka/outage
-drills: kafka/drill
 references:
   bootstrap: "{{ (services.kafka.broker | default([]) or services.kafka.node) | map(attribute='client') | join(',') }}"
   # Empty without security.
@@ -349,7 +347,6 @@ security:
   reserved_keys:
     [authorizer.class.name, super.users, allow.everyone.if.no.acl.found, principal.builder.class, ssl.principal.mapping.rules,
      ssl.client.auth, ssl.key*, ssl.truststore.*, sasl.*, listener.name.*, zookeeper.ssl.*, zookeeper.set.acl]
-  users: kafka/users
   after_phase: hooks/znode-acls.sh
 # Brokers can't use their log directories without the metadata in ZooKeeper.
 external_state:

@@ -122,17 +122,10 @@ pub struct ServiceDescriptor {
     #[serde(default)]
     pub shell: Option<ShellSpec>,
     /// The driver action that creates and changes the inventory's `topics:`, for services that
-    /// store messages in topics.
+    /// store messages in topics. The same driver creates the inventory's `users:`, determines which
+    /// data would be unavailable during restarts, and writes and verifies the messages of drills.
     #[serde(default)]
     pub topics: Option<DriverAction>,
-    /// The driver action that determines which data would be unavailable during restarts, for
-    /// services that can store data without replicas.
-    #[serde(default)]
-    pub outage: Option<DriverAction>,
-    /// The driver action that `sdtd drill` uses to write, read and verify messages, for services
-    /// that guarantee the durability of messages.
-    #[serde(default)]
-    pub drills: Option<DriverAction>,
     /// How the inventory's `jobs:` are run, for services that run users' programs.
     #[serde(default)]
     pub jobs: Option<JobEngineSpec>,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::security::SecurityPhase;
 
-use super::probe::{DriverAction, Probe};
+use super::probe::Probe;
 use super::release_line::names_version;
 
 /// A service's exposure to unauthenticated clients, and the service's rules for `security: on`. The
@@ -36,10 +36,6 @@ pub struct ServiceSecuritySpec {
     /// prefix.
     #[serde(default)]
     pub reserved_keys: Vec<String>,
-    /// The driver action that creates the inventory's `users:`, for services that store
-    /// messages in topics.
-    #[serde(default)]
-    pub users: Option<DriverAction>,
     /// A hook that runs on one instance after all instances have entered another security phase,
     /// for services that keep permissions outside of their files. The hook may run more than once,
     /// and has a timeout of five minutes.

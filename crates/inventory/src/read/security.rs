@@ -33,7 +33,7 @@ pub(crate) fn read_security(
     let switch = read_switch(reader, root);
     let mut has_user_service = false;
     for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
-        has_user_service |= folder.descriptor.security.users.is_some();
+        has_user_service |= folder.descriptor.topics.is_some();
         if switch == SecuritySwitch::On {
             report_conflicts(reader, root, &services[name], &folder.descriptor.security);
         }

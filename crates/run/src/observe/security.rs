@@ -181,7 +181,7 @@ async fn find_refused_clients(
 pub(crate) fn user_service(session: &Session) -> Option<(&ServiceName, &DriverAction)> {
     session.inventory.services.keys().find_map(|name| {
         let folder = session.config.catalog.service_folder(name)?;
-        Some((name, folder.descriptor.security.users.as_ref()?))
+        Some((name, folder.descriptor.topics.as_ref()?))
     })
 }
 

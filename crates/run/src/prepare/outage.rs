@@ -88,7 +88,7 @@ async fn assess_service_outage(
     stops: &[&InstanceView],
 ) -> Result<OutageImpact, Problem> {
     let folder = session.config.catalog.service_folder(service);
-    let action = folder.and_then(|folder| folder.descriptor.outage.as_ref());
+    let action = folder.and_then(|folder| folder.descriptor.topics.as_ref());
     let driver = action.and_then(|action| session.config.drivers.get(&action.driver));
     let driver = driver.and_then(|driver| driver.restart_impact());
     let (Some(action), Some(driver)) = (action, driver) else {

@@ -74,7 +74,7 @@ pub(crate) async fn run_users_command(
         let service = ServiceHandle::find(
             run,
             observed,
-            |descriptor| descriptor.security.users.as_ref(),
+            |descriptor| descriptor.topics.as_ref(),
             "has users",
         )?;
         let users = UsersContext {

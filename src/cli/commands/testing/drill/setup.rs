@@ -37,5 +37,5 @@ pub(super) fn find_drill_service(
     run: &CommandRun,
     observed: &Observed,
 ) -> Result<ServiceHandle, CommandFailure> {
-    ServiceHandle::find(run, observed, |d| d.drills.as_ref(), "supports drills")
+    ServiceHandle::find(run, observed, |d| d.topics.as_ref(), "supports drills")
 }
