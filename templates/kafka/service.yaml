@@ -93,7 +93,7 @@ versions:
 # compatible as long as the inter-broker protocol is pinned to the older version.
 finalize:
   - { when: { mode: zookeeper }, pins: { inter.broker.protocol.version: protocol } }
-  - { when: { mode: kraft }, raises: { action: kafka/features, features: features, text: its feature levels } }
+  - { when: { mode: kraft }, raises: kafka/features }
 package:
   link: /opt/kafka
   links:
@@ -495,7 +495,7 @@ roles:
         moves: kafka/replicas
         before_if_writable: [{ driver: kafka/min-isr }]
         before_next: { driver: kafka/batch-safe }
-        after_restart: { action: kafka/leaders, text: elect the preferred leader of each partition }
+        after_restart: kafka/leaders
     status: *status
     verify:
       - { tcp: client }
@@ -531,7 +531,7 @@ roles:
       replicated_data:
         before_if_writable: [{ driver: kafka/quorum }, { driver: kafka/min-isr }]
         before_next: { driver: kafka/batch-safe }
-        after_restart: { action: kafka/leaders, text: elect the preferred leader of each partition }
+        after_restart: kafka/leaders
     verify:
       - { tcp: client }
       - { tcp: controller }

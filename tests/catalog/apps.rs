@@ -160,7 +160,7 @@ fn an_app_starts_after_the_topics_exist() {
     let hosts = cluster.hosts.keys();
     let facts = hosts.map(|host| (host.clone(), bare(host, 1024))).collect();
     let role = RoleRef::of_instance(&"zookeeper.server@b".parse().unwrap());
-    let any_change = serde_yaml::from_str("{ action: driver/action, text: change }").unwrap();
+    let any_change = serde_yaml::from_str("driver/action").unwrap();
     let resources = [ResourceChange::after_restart(&role, &any_change)];
     let input = PlanInput {
         resources: &resources,

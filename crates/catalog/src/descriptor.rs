@@ -26,9 +26,7 @@ pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey, parse_known
 pub use super::connector_spec::{ConnectorClassSpec, ConnectorEngineSpec};
 pub use super::data_folder::DataFolderSpec;
 pub use super::external_state::ExternalStateSpec;
-pub use super::lifecycle::{
-    AfterRestartAction, DynamicQuorumSpec, Lifecycle, QuorumStateSpec, StaticQuorumSpec,
-};
+pub use super::lifecycle::{DynamicQuorumSpec, Lifecycle, QuorumStateSpec, StaticQuorumSpec};
 pub use super::load_balancing::{BackendSelection, LoadBalancedEndpoint, LoadBalancerMode};
 pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
@@ -44,7 +42,7 @@ pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
 pub use super::shell_spec::ShellSpec;
 pub use super::topic_client::{OwnTopicSpec, ServiceLoginSpec};
-pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
+pub use super::version_spec::{FinalizationSpec, VersionSpec};
 
 /// The service descriptor, in the file `<service>/service.yaml`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -130,20 +130,10 @@ pub struct ReplicatedDataSpec {
     /// (`--max-unavailable`), for services that know which members have replicas of the same data.
     #[serde(default)]
     pub before_next: Option<Probe>,
-    /// The driver action that runs after all instances were restarted, for services whose load does
-    /// not move back by itself after a restart.
+    /// The driver action that elects the preferred leader of each partition after all instances
+    /// were restarted, for services whose load does not move back by itself.
     #[serde(default)]
-    pub after_restart: Option<AfterRestartAction>,
-}
-
-/// A driver action that runs after a role's restart, such as electing the preferred leaders.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct AfterRestartAction {
-    /// The driver action.
-    pub action: DriverAction,
-    /// A description for the plan, such as `elect the preferred leader of each partition`.
-    pub text: String,
+    pub after_restart: Option<DriverAction>,
 }
 
 impl Lifecycle {
@@ -184,7 +174,7 @@ impl Lifecycle {
 
     /// Returns what a driver does once all instances were restarted; `None` if nothing.
     #[must_use]
-    pub fn after_restart(&self) -> Option<&AfterRestartAction> {
+    pub fn after_restart(&self) -> Option<&DriverAction> {
         self.replicated_data.as_ref()?.after_restart.as_ref()
     }
 }

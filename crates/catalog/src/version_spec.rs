@@ -64,20 +64,8 @@ pub struct FinalizationSpec {
     /// the upgrade is finalized.
     #[serde(default)]
     pub pins: BTreeMap<String, String>,
-    /// Feature levels of the running service that stay unchanged until a driver raises them. For
-    /// services that keep such levels in their own data.
+    /// The driver action that raises the running service's feature levels to the entry `features`
+    /// in the version's `values`. For services that keep such levels in their own data.
     #[serde(default)]
-    pub raises: Option<FeatureRaiseSpec>,
-}
-
-/// How feature levels are raised when an upgrade is finalized.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct FeatureRaiseSpec {
-    /// The driver action that raises the feature levels.
-    pub action: DriverAction,
-    /// The name of the entry in the version's `values` that has the new feature levels.
-    pub features: String,
-    /// A description of what is raised, for messages, such as `its feature levels`.
-    pub text: String,
+    pub raises: Option<DriverAction>,
 }

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::descriptor::{
-    AfterRestartAction, DriverAction, DynamicQuorumSpec, Probe, QuorumStateSpec, StatusProbes,
-    UnhealthyRestartSpec,
+    DriverAction, DynamicQuorumSpec, Probe, QuorumStateSpec, StatusProbes, UnhealthyRestartSpec,
 };
 use sdtd_facts::{DirFact, PathClaim};
 use sdtd_model::event::Problem;
@@ -218,11 +217,11 @@ pub struct ResourceChange {
 impl ResourceChange {
     /// Creates the change that follows a rolling restart: the election of preferred leaders.
     #[must_use]
-    pub fn after_restart(role: &RoleRef, after_restart: &AfterRestartAction) -> Self {
+    pub fn after_restart(role: &RoleRef, action: &DriverAction) -> Self {
         Self {
             service: role.service.clone(),
-            action: after_restart.action.clone(),
-            text: after_restart.text.clone(),
+            action: action.clone(),
+            text: "elect the preferred leader of each partition".to_owned(),
             change: ServiceChange::LeaderElection(LeaderElection::Preferred),
         }
     }

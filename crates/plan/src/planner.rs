@@ -657,5 +657,5 @@ fn raises_features(input: PlanInput<'_>, change: &ResourceChange) -> bool {
     let service = &input.cluster.services[&change.service];
     finalization_spec(input.catalog, service)
         .and_then(|spec| spec.raises.as_ref())
-        .is_some_and(|raises| raises.action == change.action)
+        .is_some_and(|raises| *raises == change.action)
 }

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
-use sdtd_catalog::descriptor::{FeatureRaiseSpec, ServiceDescriptor, VersionSpec};
+use sdtd_catalog::descriptor::{DriverAction, ServiceDescriptor, VersionSpec};
 use sdtd_catalog::release_line::{is_same_line, names_version, version_numbers};
 use sdtd_inventory::Service;
 use sdtd_model::error_code::ErrorCode;
@@ -24,7 +24,7 @@ use super::finalization::{
 };
 use super::kept_versions::kept_version_refusals;
 
-/// Returns a service's rule for raising feature levels, and the level to reach.
+/// Returns the driver action that raises a service's feature levels, and the levels to reach.
 ///
 /// `None` if there is nothing to raise, or if the service is among the `not_finalized`.
 #[must_use]
@@ -32,12 +32,12 @@ pub fn feature_raise_after_finalization<'a>(
     input: PlanInput<'a>,
     service: &ServiceName,
     not_finalized: &BTreeMap<ServiceName, String>,
-) -> Option<(&'a FeatureRaiseSpec, &'a str)> {
+) -> Option<(&'a DriverAction, &'a str)> {
     let wanted = input.cluster.services.get(service)?;
     let raises = finalization_spec(input.catalog, wanted)?.raises.as_ref()?;
     let folder = input.catalog.service_folder(service)?;
     let version = folder.descriptor.version_spec(&wanted.version)?;
-    let to = version.values.get(&raises.features)?;
+    let to = version.values.get("features")?;
     (!not_finalized.contains_key(service)).then_some((raises, to.as_str()))
 }
 
@@ -253,9 +253,8 @@ fn finalization_note(
     for (key, value) in pinned_settings(catalog, service, Some(&old_version.to_owned())) {
         staying.push(format!("{key} stays at {value}"));
     }
-    if let Some(raises) = finalization_spec(catalog, service).and_then(|spec| spec.raises.as_ref())
-    {
-        staying.push(format!("{} stay at those of {old_version}", raises.text));
+    if finalization_spec(catalog, service).is_some_and(|spec| spec.raises.is_some()) {
+        staying.push(format!("its feature levels stay at those of {old_version}"));
     }
 
     let name = &service.name;

@@ -27,12 +27,12 @@ pub(super) async fn find_feature_raises(
     else {
         return Ok(Vec::new());
     };
-    let driver = planner.drivers().get(&raises.action.driver);
+    let driver = planner.drivers().get(&raises.driver);
     let Some(driver) = driver.and_then(|driver| driver.feature_upgrade()) else {
         return Ok(Vec::new());
     };
 
-    let driver_request = prober.driver_request(&raises.action.action, service, None);
+    let driver_request = prober.driver_request(&raises.action, service, None);
     match driver.plan_feature_raise(driver_request, to).await {
         Ok(changes) => Ok(changes),
         Err(problem) if planner.options.upgrades_to_finalize.contains(service) => {
