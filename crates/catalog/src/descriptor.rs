@@ -581,14 +581,8 @@ pub enum PackageSourceSpec {
     Archive {
         /// The archive's URL.
         url: String,
-        /// The archive's SHA-512 checksum, if upstream publishes it.
-        #[serde(default)]
-        sha512: Option<String>,
-        /// The archive's SHA-256 checksum, if upstream publishes it.
-        #[serde(default)]
-        sha256: Option<String>,
-        /// Upstream's checksum file, used if no checksum is given here. The length of the checksum
-        /// determines whether it is SHA-512 or SHA-256.
+        /// Upstream's checksum file, used if the package's `checksums` do not list the archive. The
+        /// length of the checksum determines whether it is SHA-512 or SHA-256.
         #[serde(default)]
         sums: Option<String>,
     },

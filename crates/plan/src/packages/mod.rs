@@ -598,8 +598,6 @@ pub fn package_request(
         found.ok_or_else(|| render_error(format!("there is no file `{path}`")))
     };
 
-    // The descriptor's checksums apply only to the patch versions that it lists.
-    let is_listed = folder.descriptor.versions.contains_key(&service.version);
     let mut sources = Vec::new();
     for source in allowed_sources(package, service) {
         if !folder
@@ -609,19 +607,16 @@ pub fn package_request(
             continue;
         }
         sources.push(match source {
-            descriptor::PackageSourceSpec::Archive {
-                url,
-                sha512,
-                sha256,
-                sums,
-            } => artifact::PackageSource::Archive {
-                url: text(url)?,
-                sha512: maybe(sha512)?.filter(|_| is_listed),
-                sums: maybe(sums)?,
-                sha256: maybe(sha256)?.filter(|_| is_listed),
-                strip: 1,
+            descriptor::PackageSourceSpec::Archive { url, sums } => {
+                artifact::PackageSource::Archive {
+                    url: text(url)?,
+                    sha512: None,
+                    sums: maybe(sums)?,
+                    sha256: None,
+                    strip: 1,
+                }
+                .pinned_by(checksums)
             }
-            .pinned_by(checksums),
             descriptor::PackageSourceSpec::Archives { parts, lacks } => {
                 artifact::PackageSource::Parts {
                     parts: parts
