@@ -448,7 +448,6 @@ roles:
     # Clients connect to the brokers' advertised addresses, so clients on another network need a listener of their own.
     outside: &outside
       port: outside
-      risk: anyone who reaches these addresses can read and delete everything, unless security is on and finalized
       verify: [{ driver: kafka/advertised }]
     # The load balancer is only for bootstrapping: the metadata response has the brokers' own addresses.
     endpoints:

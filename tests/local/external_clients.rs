@@ -45,7 +45,7 @@ pub fn a_broker_is_reached_through_a_forwarded_port() {
     let unreachable = format!("{outside} is unreachable from this machine");
     deployed.assert_contains(&[
         &unreachable,
-        "anyone who reaches these addresses can read and delete everything",
+        "anyone who reaches these addresses can read, write and delete all topics",
     ]);
 
     forward(outside.clone(), format!("{inside}:19092"));

@@ -11,13 +11,9 @@ use super::probe::Probe;
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OutsideListener {
-    /// The name of the role's port for outside clients.
+    /// The name of the role's port for outside clients. sdtd warns of what `security.exposure`
+    /// says about this port.
     pub port: String,
-    /// A warning that says what anyone who reaches the port can do. Omit this key if the port
-    /// requires authentication. A role with `tls` has no such warning in the security phase
-    /// `closed`.
-    #[serde(default)]
-    pub risk: Option<String>,
     /// Probes that must hold in `sdtd verify` for each instance with an `outside:` address.
     #[serde(default)]
     pub verify: Vec<Probe>,

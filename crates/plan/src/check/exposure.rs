@@ -303,7 +303,7 @@ fn audience_of_clients(instance: &InstanceView, clients: Option<Vec<IpNet>>) -> 
 }
 
 /// Returns what a port allows unauthenticated clients to do; empty if nothing.
-fn describe_access(
+pub(super) fn describe_access(
     context: &RenderContext<'_>,
     instance: &InstanceView,
     port_name: &str,

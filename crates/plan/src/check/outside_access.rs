@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use tracing::debug;
+
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_model::security::SecurityPhase;
 use sdtd_plan_model::InstanceView;
 
 use crate::render::context::RenderContext;
 
 use super::HostCheck;
+use super::exposure::describe_access;
 
 /// The maximum number of addresses that are listed in one line.
 const MAX_LISTED_ADDRESSES: usize = 3;
@@ -32,17 +34,24 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 .planned_instances()
                 .filter(of_role)
                 .partition(|member| member.outside.is_some());
-            if open.is_empty() {
+            let Some(first) = open.first() else {
                 continue;
-            }
+            };
 
-            let is_protected =
-                spec.tls.is_some() && context.cluster.security.state.phase == SecurityPhase::Closed;
-            if let Some(risk) = access.risk.as_ref().filter(|_| !is_protected) {
+            // A template that can't be rendered fails the plan, in `list_exposures`.
+            let can = describe_access(context, first, &access.port)
+                .inspect_err(|error| debug!(%name, %error, "could not describe the outside port"))
+                .unwrap_or_default();
+            if !can.is_empty() {
                 let endpoints = open.iter().filter_map(|member| member.outside.clone());
                 let endpoints =
                     sdtd_model::text_for_people::join_first(endpoints, MAX_LISTED_ADDRESSES, ", ");
-                let found = format!("{name} is open to clients at {endpoints}: {risk}");
+                let mut found = format!(
+                    "{name} is open to clients at {endpoints}: anyone who reaches these addresses can {can}"
+                );
+                if spec.tls.is_some() {
+                    found.push_str(", unless security is on and finalized");
+                }
                 let help = "allow only addresses that you trust (in the firewall of the router or host), or use a VPN instead of `outside`";
                 let hosts: BTreeSet<&HostName> = open.iter().map(|m| &m.id.host).collect();
                 for host in hosts {
