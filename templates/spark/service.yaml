@@ -61,7 +61,7 @@ settings:
 refuses:
   - when: { storage: local }
     on_different_hosts: [master, worker]
-    with_jobs: true
+    if: jobs
     because: "without HDFS, jobs and their checkpoints are on one disk, which the other hosts can't read"
     help: "write `masters: [{host}], workers: [{host}]`. To use several hosts, deploy spark anew with `hdfs: {}` under `services`"
 warns:

@@ -36,10 +36,6 @@ pub struct SettingConflict {
     /// that can store data on the disk of a single host. Such a rule is checked during planning.
     #[serde(default)]
     pub on_different_hosts: Vec<RoleName>,
-    /// Whether `on_different_hosts` only applies if the inventory has jobs for the service, for
-    /// services whose jobs share files.
-    #[serde(default)]
-    pub with_jobs: bool,
     /// The rule applies only if the inventory sets one of these upstream keys; each key is checked
     /// separately.
     #[serde(default)]
@@ -56,7 +52,8 @@ pub struct SettingConflict {
     /// messages can use the number as `limit`.
     #[serde(default)]
     pub below: Option<String>,
-    /// The rule applies only if this *expression* is true.
+    /// The rule applies only if this *expression* is true. With `on_different_hosts`, it has only
+    /// `service`, and `jobs`: the names of the inventory's jobs for the service.
     #[serde(default, rename = "if")]
     pub condition: Option<String>,
     /// The message that says what is wrong with the combination.
@@ -87,14 +84,14 @@ impl SettingConflict {
             .flatten()
             .collect();
 
-        if !expressions.is_empty() && !self.checks_keys() {
-            return Err("`above`, `below` and `if` need `keys`".to_owned());
+        if (self.above.is_some() || self.below.is_some()) && !self.checks_keys() {
+            return Err("`above` and `below` need `keys`".to_owned());
+        }
+        if self.condition.is_some() && self.checks_only_settings() {
+            return Err("`if` needs `keys` or `on_different_hosts`".to_owned());
         }
         if !self.checks_keys() && self.keys_of != KeyScope::Service {
             return Err("`keys_of` needs `keys`".to_owned());
-        }
-        if self.with_jobs && self.on_different_hosts.is_empty() {
-            return Err("`with_jobs` needs `on_different_hosts`".to_owned());
         }
         if self.checks_keys() && !self.on_different_hosts.is_empty() {
             return Err("`keys` excludes `on_different_hosts`".to_owned());

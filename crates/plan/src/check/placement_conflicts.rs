@@ -2,7 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use minijinja::value::{Serde, Value};
+use serde_json::json;
+
 use sdtd_catalog::descriptor::{ServiceDescriptor, SettingConflict};
+use sdtd_catalog::{RenderError, TemplateRenderer};
+use sdtd_inventory::Service;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, RoleName, ServiceName};
@@ -25,12 +30,17 @@ pub(crate) fn placement_conflicts(
         };
         for refusal in list(&folder.descriptor) {
             let hosts = hosts_with_roles(placement, name, &refusal.on_different_hosts);
-            let has_jobs = input.cluster.jobs.values().any(|job| job.engine == *name);
-            if hosts.len() <= 1
-                || !refusal.when.holds_with(&service.settings)
-                || refusal.with_jobs && !has_jobs
-            {
+            if hosts.len() <= 1 || !refusal.when.holds_with(&service.settings) {
                 continue;
+            }
+            match evaluate_condition(input, service, refusal) {
+                Ok(true) => {}
+                Ok(false) => continue,
+                Err(error) => {
+                    let cause = format!("a rule of {name} can't be evaluated: {}", error.cause);
+                    problems.push(Problem::new(ErrorCode::PlacementConflict, cause));
+                    continue;
+                }
             }
 
             let hosts: Vec<&str> = hosts.into_iter().map(HostName::as_str).collect();
@@ -40,6 +50,24 @@ pub(crate) fn placement_conflicts(
         }
     }
     problems
+}
+
+/// Evaluates a rule's `if`; true if the rule has none.
+fn evaluate_condition(
+    input: PlanInput<'_>,
+    service: &Service,
+    rule: &SettingConflict,
+) -> Result<bool, RenderError> {
+    let Some(condition) = &rule.condition else {
+        return Ok(true);
+    };
+    let jobs = input.cluster.jobs.iter();
+    let own_jobs = jobs.filter(|(_, job)| job.engine == service.name);
+    let names: Vec<_> = own_jobs.map(|(name, _)| name).collect();
+
+    let values = Value::from(Serde(json!({ "service": service.settings, "jobs": names })));
+    let result = TemplateRenderer::new().evaluate("a rule", condition, &values)?;
+    Ok(result.is_true())
 }
 
 fn hosts_with_roles<'a>(
