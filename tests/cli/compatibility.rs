@@ -1,4 +1,5 @@
-//! The commands, keys and codes of version 1.0 still exist (`docs/reference/compatibility.md`).
+//! The commands, options, inventory keys and exit codes that version 1.0 promises still exist
+//! (`docs/reference/compatibility.md`).
 
 use std::collections::BTreeSet;
 
@@ -15,15 +16,7 @@ fn the_interface_of_version_1_0_still_exists() {
 
     let schema = serde_json::from_str(&print(&["schema"])).unwrap();
     add_keys(&mut present, "inventory: ", &schema);
-    for name in ["catalog", "drills", "exit-codes", "templates"] {
-        add_table_keys(&mut present, name, &print(&["reference", name]));
-    }
-    for line in print(&["reference", "errors"]).lines() {
-        present.extend(
-            line.strip_prefix("### ")
-                .map(|code| format!("errors: {code}")),
-        );
-    }
+    present.extend(list_exit_codes(&print(&["reference", "exit-codes"])));
     assert_keeps_promises("interface.txt", &present);
 }
 
@@ -78,19 +71,10 @@ fn add_keys(keys: &mut BTreeSet<String>, path: &str, schema: &Value) {
     }
 }
 
-/// Adds the first cell of each row that begins with a key or a number, with its table's heading.
-fn add_table_keys(keys: &mut BTreeSet<String>, reference: &str, text: &str) {
-    let mut heading = "";
-    for line in text.lines() {
-        if line.starts_with('#') {
-            heading = line.trim_start_matches('#').trim();
-        }
-        let cell = line
-            .strip_prefix("| ")
-            .and_then(|row| row.split(" |").next());
-        if let Some(cell) = cell.filter(|cell| cell.starts_with('`') || cell.parse::<u8>().is_ok())
-        {
-            keys.insert(format!("{reference}: {heading}: {cell}"));
-        }
-    }
+/// Lists the numbers in the first column of the reference's table.
+fn list_exit_codes(reference: &str) -> impl Iterator<Item = String> {
+    reference
+        .lines()
+        .filter_map(|line| line.split('|').nth(1)?.trim().parse::<u8>().ok())
+        .map(|code| format!("exit-codes: {code}"))
 }

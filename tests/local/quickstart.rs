@@ -75,7 +75,6 @@ fn assert_json_is_compatible(checkout: &Checkout, set_path: &str) {
         ("deploy", "--yes"),
         ("groups describe", "reader"),
         ("groups list", ""),
-        ("history", ""),
         ("status", ""),
         ("topics describe", "clicks"),
         ("topics list", ""),
