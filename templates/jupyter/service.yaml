@@ -20,7 +20,7 @@ settings:
   spark: { type: boolean, help: "whether notebooks can use the cluster's Spark; this installs Java and Spark on its host", default: false, default_with: { spark: true } }
   kafka_password: { type: secret, help: "the password of its login in Kafka" }
 login: { password: kafka_password, read: ["*"], write: [notebook-*], manage: [notebook-*], groups: ["*"] }
-backup: { hook: hooks/backup.sh, dump_each: true, restore_by: swap }
+backup: { hook: hooks/backup.sh, layout: separate, restore_by: swap }
 security:
   exposure:
     http: ""
@@ -62,7 +62,7 @@ roles:
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", write-welcome]
       tmp_folder: "{{ paths.tmp }}"
       # An API request can shut the server down with exit code 0.
-      always_restart: true
+      restart_policy: always
       # The first start compiles the libraries.
       ready_within: 300
     ready: &answers [&version { http: { port: http, path: /api, pattern: '"version": "[^"]+"' } }]

@@ -93,7 +93,7 @@ versions:
 # compatible as long as the inter-broker protocol is pinned to the older version.
 finalize:
   - { when: { mode: zookeeper }, pins: { inter.broker.protocol.version: protocol } }
-  - { when: { mode: kraft }, raises: { action: kafka/features, features: features, text: its feature levels } }
+  - { when: { mode: kraft }, raises: kafka/features }
 package:
   link: /opt/kafka
   links:
@@ -238,6 +238,15 @@ warns:
     below: "services.zookeeper.config.minSessionTimeout | default(2 * services.zookeeper.config.tickTime | default(2000))"
     because: "the ZooKeeper servers do not allow {{ value }} ms and change it to {{ limit }}"
     help: "write `{{ key }}: {{ limit }}`, or change `minSessionTimeout` or `maxSessionTimeout` under `config` of `zookeeper`"
+  # When a running broker switches between a KRaft and a ZooKeeper controller, its alter-partition thread can die of
+  # "A metric named ... already exists" (NodeToControllerRequestThread.maybeResetNetworkClient, seen in 3.9.2). That broker then
+  # expands no ISR. Its restart may leave a single replica in sync, which no gate allows, so the user decides.
+  - when: { mode: [controllers-beside, brokers-registered, both, brokers-moved] }
+    because: a known fault of the service can stall the migration of `kafka.mode`
+    help: >-
+      if a broker is "catching up" for minutes although little is written, a leader is stuck: the message says "led by HOST".
+      Press Ctrl-C, run `sdtd stop --only kafka.broker@HOST` and `sdtd start --only kafka.broker@HOST`,
+      and repeat the command. Writes can fail while that broker is stopped
 settings:
   mode:
     type: text
@@ -264,13 +273,6 @@ settings:
           # Brokers run in KRaft mode, and no longer use ZooKeeper.
           - { value: brokers-moved, before_next: *moved }
         undo: { text: give the metadata back to ZooKeeper, hook: hooks/unmove.sh, within: 120 }
-        # When a running broker switches between a KRaft and a ZooKeeper controller, its alter-partition thread can die of
-        # "A metric named ... already exists" (NodeToControllerRequestThread.maybeResetNetworkClient, seen in 3.9.2). That broker then
-        # expands no ISR. Its restart may leave a single replica in sync, which no gate allows, so the user decides.
-        stall_help: >-
-          if a broker is "catching up" for minutes although little is written, a leader is stuck: the message says "led by HOST".
-          Press Ctrl-C, run `sdtd stop --only kafka.broker@HOST` and `sdtd start --only kafka.broker@HOST`,
-          and repeat the command. Writes can fail while that broker is stopped
   combined:
     type: boolean
     help: whether brokers are also the controllers, in the same process; can't change after the first deployment
@@ -331,8 +333,6 @@ ignored_env:
   KAFKA_*: *options
   EXTRA_ARGS: *options
 topics: kafka/topics
-outage: kafka/outage
-drills: kafka/drill
 references:
   bootstrap: "{{ (services.kafka.broker | default([]) or services.kafka.node) | map(attribute='client') | join(',') }}"
   # Empty without security.
@@ -347,7 +347,6 @@ security:
   reserved_keys:
     [authorizer.class.name, super.users, allow.everyone.if.no.acl.found, principal.builder.class, ssl.principal.mapping.rules,
      ssl.client.auth, ssl.key*, ssl.truststore.*, sasl.*, listener.name.*, zookeeper.ssl.*, zookeeper.set.acl]
-  users: kafka/users
   after_phase: hooks/znode-acls.sh
 # Brokers can't use their log directories without the metadata in ZooKeeper.
 external_state:
@@ -449,7 +448,6 @@ roles:
     # Clients connect to the brokers' advertised addresses, so clients on another network need a listener of their own.
     outside: &outside
       port: outside
-      risk: anyone who reaches these addresses can read and delete everything, unless security is on and finalized
       verify: [{ driver: kafka/advertised }]
     # The load balancer is only for bootstrapping: the metadata response has the brokers' own addresses.
     endpoints:
@@ -496,7 +494,7 @@ roles:
         moves: kafka/replicas
         before_if_writable: [{ driver: kafka/min-isr }]
         before_next: { driver: kafka/batch-safe }
-        after_restart: { action: kafka/leaders, text: elect the preferred leader of each partition }
+        after_restart: kafka/leaders
     status: *status
     verify:
       - { tcp: client }
@@ -532,7 +530,7 @@ roles:
       replicated_data:
         before_if_writable: [{ driver: kafka/quorum }, { driver: kafka/min-isr }]
         before_next: { driver: kafka/batch-safe }
-        after_restart: { action: kafka/leaders, text: elect the preferred leader of each partition }
+        after_restart: kafka/leaders
     verify:
       - { tcp: client }
       - { tcp: controller }

@@ -23,22 +23,20 @@ use sdtd_model::secret::is_secret_key;
 
 use super::release_line::{names_version, release_line, version_numbers};
 
-pub use super::backup_spec::{BackupSpec, RestoreMethod};
+pub use super::backup_spec::{BackupSpec, DataLayout, RestoreMethod};
 pub use super::client_address::ClientAddressSpec;
 pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey, parse_known_keys};
 pub use super::connector_spec::{ConnectorClassSpec, ConnectorEngineSpec};
 pub use super::data_folder::DataFolderSpec;
 pub use super::external_state::ExternalStateSpec;
-pub use super::lifecycle::{
-    AfterRestartAction, DynamicQuorumSpec, Lifecycle, QuorumStateSpec, StaticQuorumSpec,
-};
+pub use super::lifecycle::{DynamicQuorumSpec, Lifecycle, QuorumStateSpec, StaticQuorumSpec};
 pub use super::load_balancing::{BackendSelection, LoadBalancedEndpoint, LoadBalancerMode};
 pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
 pub use super::role_spec::{
     CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
-    MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartSpec, RoleFileSpec,
-    RoleSpec, StatusProbes, UnhealthyRestartSpec,
+    MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartPolicy, RestartSpec,
+    RoleFileSpec, RoleSpec, StatusProbes, UnhealthyRestartSpec,
 };
 pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
 pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};
@@ -47,7 +45,7 @@ pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
 pub use super::shell_spec::ShellSpec;
 pub use super::topic_client::{OwnTopicSpec, ServiceLoginSpec};
-pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
+pub use super::version_spec::{FinalizationSpec, VersionSpec};
 
 /// The service descriptor, in the file `<service>/service.yaml`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -97,7 +95,9 @@ pub struct ServiceDescriptor {
     /// Combinations of settings, or of upstream keys, that are refused, each with the reason.
     #[serde(default)]
     pub refuses: Vec<SettingConflict>,
-    /// Combinations of settings, or of upstream keys, that give a warning, each with the reason.
+    /// Combinations of settings, or of upstream keys, that give a warning, each with the reason. A
+    /// rule whose `when` needs an intermediate value of a migration is shown before that migration
+    /// is undone, and while it is interrupted.
     #[serde(default)]
     pub warns: Vec<SettingConflict>,
     /// The upstream keys that a user may set under `config:`. Without this key, `config:` is
@@ -123,17 +123,10 @@ pub struct ServiceDescriptor {
     #[serde(default)]
     pub shell: Option<ShellSpec>,
     /// The driver action that creates and changes the inventory's `topics:`, for services that
-    /// store messages in topics.
+    /// store messages in topics. The same driver creates the inventory's `users:`, determines which
+    /// data would be unavailable during restarts, and writes and verifies the messages of drills.
     #[serde(default)]
     pub topics: Option<DriverAction>,
-    /// The driver action that determines which data would be unavailable during restarts, for
-    /// services that can store data without replicas.
-    #[serde(default)]
-    pub outage: Option<DriverAction>,
-    /// The driver action that `sdtd drill` uses to write, read and verify messages, for services
-    /// that guarantee the durability of messages.
-    #[serde(default)]
-    pub drills: Option<DriverAction>,
     /// How the inventory's `jobs:` are run, for services that run users' programs.
     #[serde(default)]
     pub jobs: Option<JobEngineSpec>,
@@ -166,10 +159,6 @@ pub struct ServiceDescriptor {
     /// How `sdtd backup` saves the service's data. A service with `topics` does not need this key.
     #[serde(default)]
     pub backup: Option<BackupSpec>,
-    /// Whether the service has data although no role has `data`, so that `sdtd backup` reports that
-    /// these data are omitted. For services that keep their data in another service.
-    #[serde(default)]
-    pub has_remote_data: bool,
     /// The state that the service stores outside the data directories of its roles, such as in a
     /// dependency. When the service is removed, this state is deleted, or kept with its data.
     #[serde(default)]
@@ -595,14 +584,8 @@ pub enum PackageSourceSpec {
     Archive {
         /// The archive's URL.
         url: String,
-        /// The archive's SHA-512 checksum, if upstream publishes it.
-        #[serde(default)]
-        sha512: Option<String>,
-        /// The archive's SHA-256 checksum, if upstream publishes it.
-        #[serde(default)]
-        sha256: Option<String>,
-        /// Upstream's checksum file, used if no checksum is given here. The length of the checksum
-        /// determines whether it is SHA-512 or SHA-256.
+        /// Upstream's checksum file, used if the package's `checksums` do not list the archive. The
+        /// length of the checksum determines whether it is SHA-512 or SHA-256.
         #[serde(default)]
         sums: Option<String>,
     },
