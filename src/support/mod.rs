@@ -164,7 +164,7 @@ fn add_checks(bundle: &mut SupportBundle, checks: &[HostCheck]) {
         let _ = writeln!(
             text,
             "{verdict:8} {:12} {}: {}",
-            check.what, check.host, check.found
+            check.kind, check.host, check.found
         );
         if let Some(help) = &check.help {
             let _ = writeln!(text, "         help: {help}");

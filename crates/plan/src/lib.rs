@@ -55,8 +55,8 @@ pub use check::free_space::free_bytes;
 pub use check::memory_budget::planned_memory_budgets;
 pub use check::security_notes::pending_security_notes;
 pub use check::{
-    CheckVerdict, ConnectionFailure, HostCheck, JOBS_CHECK, PackageContent, RequiredConnection,
-    SUDO_CHECK, apt_package_check, connection_checks, damaged_block_checks, foreign_thing_problems,
+    CheckKind, CheckVerdict, ConnectionFailure, HostCheck, PackageContent, RequiredConnection,
+    apt_package_check, connection_checks, damaged_block_checks, foreign_thing_problems,
     group_equal_checks, missing_apt_packages, missing_perl_check, native_code_checks,
     operator_access_check, problems_with_verdict, required_connections, sudo_password_check,
 };

@@ -407,7 +407,7 @@ async fn check(simulator: &mut Simulator) -> String {
         let _ = writeln!(
             out,
             "{:?} {}: {}: {}\n  help: {help}",
-            check.verdict, check.what, check.host, check.found
+            check.verdict, check.kind, check.host, check.found
         );
     }
     format!("{out}{passed} passed")

@@ -10,7 +10,7 @@ use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 use crate::input::PlanInput;
 use crate::render::certificates::installed_certificate;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// A certificate that expires within this many seconds causes a warning.
 const EXPIRY_WARNING_PERIOD: u64 = 180 * DAY;
@@ -32,7 +32,9 @@ pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) ->
                 "its clock differs from this machine's by {skew}, so certificates would be refused"
             );
             let help = "run `timedatectl set-ntp true` on the machine whose clock is wrong";
-            checks.push(HostCheck::pass("clock", host, found).fail(ErrorCode::ClockSkewed, help));
+            checks.push(
+                HostCheck::pass(CheckKind::Clock, host, found).fail(ErrorCode::ClockSkewed, help),
+            );
             continue;
         }
 
@@ -47,7 +49,7 @@ pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) ->
             let found = format!("the certificate authority expires in {left}");
             let help = "run `sdtd security replace-ca`";
             checks.push(
-                HostCheck::pass("certificate", host, found)
+                HostCheck::pass(CheckKind::Certificate, host, found)
                     .warn(ErrorCode::CertificateExpires, help),
             );
         }
@@ -73,7 +75,7 @@ fn expiry_check(
         RoleRef::of_instance(&member.id)
     );
 
-    let check = HostCheck::pass("certificate", &member.id.host, found);
+    let check = HostCheck::pass(CheckKind::Certificate, &member.id.host, found);
     Some(if left == 0 && facts.is_unit_running(&member.unit) {
         let help = "others refuse it, so it can't be restarted safely: \
                     run `sdtd stop` (`--only HOST` if others are valid), then `sdtd deploy`";

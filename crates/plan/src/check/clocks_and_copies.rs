@@ -10,7 +10,7 @@ use sdtd_model::units::format_rough_duration;
 
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// The clock check fails if a host's clock is more than this many seconds from the hosts' median.
 const FAILING_SKEW: u64 = 60;
@@ -50,13 +50,13 @@ fn clock_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
         let skew = facts.time - median;
         let found = format!("its clock differs from the other hosts' by {skew:+} s");
         checks.push(if skew.unsigned_abs() > FAILING_SKEW {
-            HostCheck::pass("clock", name, found).fail(ErrorCode::ClockSkewed, help)
+            HostCheck::pass(CheckKind::Clock, name, found).fail(ErrorCode::ClockSkewed, help)
         } else if skew.unsigned_abs() > WARNING_SKEW {
-            HostCheck::pass("clock", name, found).warn(ErrorCode::ClockSkewed, help)
+            HostCheck::pass(CheckKind::Clock, name, found).warn(ErrorCode::ClockSkewed, help)
         } else if facts.clock_offset.unsigned_abs() > WARNING_OFFSET {
             wrong_clock_warning(name, facts.clock_offset)
         } else {
-            HostCheck::pass("clock", name, "same as the other hosts'")
+            HostCheck::pass(CheckKind::Clock, name, "same as the other hosts'")
         });
     }
     checks
@@ -70,7 +70,7 @@ fn wrong_clock_warning(host: &HostName, offset: i64) -> HostCheck {
     );
     let help = "run `timedatectl set-ntp true` on the machine whose clock is wrong; without a time \
                 server, `sudo date --set 'YYYY-MM-DD HH:MM'`";
-    HostCheck::pass("clock", host, found).warn(ErrorCode::ClockSkewed, help)
+    HostCheck::pass(CheckKind::Clock, host, found).warn(ErrorCode::ClockSkewed, help)
 }
 
 /// Warns of hosts with the same host name or machine ID, as copies of one system image have.
@@ -81,7 +81,7 @@ fn copied_image_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
     for (name, facts) in hosts {
         if let Some(other) = names.insert(&facts.hostname, name) {
             let found = format!("it has the same host name as {other}: `{}`", facts.hostname);
-            let check = HostCheck::pass("identity", name, found);
+            let check = HostCheck::pass(CheckKind::Identity, name, found);
             all.push(check.warn(
                 ErrorCode::HostIdentityCopied,
                 "give it its own name: `hostnamectl set-hostname …`",
@@ -93,7 +93,8 @@ fn copied_image_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
             let found = format!("it has the same machine id as {other}: its disk is a copy");
             let help = "empty its /etc/machine-id and reboot: it gets a new one";
             all.push(
-                HostCheck::pass("identity", name, found).warn(ErrorCode::HostIdentityCopied, help),
+                HostCheck::pass(CheckKind::Identity, name, found)
+                    .warn(ErrorCode::HostIdentityCopied, help),
             );
         }
     }

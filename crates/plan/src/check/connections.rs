@@ -18,7 +18,7 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 
 use crate::desired::DesiredFile;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// The maximum number of hosts from which one port is tested.
 const MAX_SOURCE_HOSTS: usize = 8;
@@ -228,7 +228,7 @@ pub fn connection_checks(
                 "other hosts reach {}",
                 describe_ports(ports.values().flatten())
             );
-            checks.push(HostCheck::pass("connections", host, found));
+            checks.push(HostCheck::pass(CheckKind::Connections, host, found));
         }
         let blocked = groups.into_iter();
         checks.extend(
@@ -249,7 +249,7 @@ fn blocked_connections_check(
     let numbers: BTreeSet<u16> = blocked.iter().map(|connection| connection.port).collect();
     let numbers: Vec<String> = numbers.iter().map(u16::to_string).collect();
     let found = format!("{who} can't connect to {}", describe_ports(blocked.iter()));
-    HostCheck::pass("connections", host, found).fail(ErrorCode::ConnectionBlocked, format!(
+    HostCheck::pass(CheckKind::Connections, host, found).fail(ErrorCode::ConnectionBlocked, format!(
         "a firewall blocks them: allow these TCP ports for the hosts of the cluster, such as `ufw allow proto tcp from {} to any port {}`",
         common_network(cluster),
         numbers.join(",")
@@ -260,7 +260,7 @@ fn blocked_connections_check(
 #[must_use]
 pub fn missing_perl_check(host: &HostName) -> HostCheck {
     let found = "its connections to other hosts were not tested, since it has no `perl`";
-    HostCheck::pass("connections", host, found).warn(
+    HostCheck::pass(CheckKind::Connections, host, found).warn(
         ErrorCode::ConnectionBlocked,
         "install perl there, or check yourself that firewalls allow the cluster's ports",
     )

@@ -10,7 +10,7 @@ use crate::input::PlanInput;
 use crate::packages::{MissingPackage, PackageOffers};
 use crate::planning_context::{package_trees, planned_placement};
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// The names of the apt packages that a host lacks, by the service that needs them.
 pub type MissingAptPackages = BTreeMap<ServiceName, Vec<String>>;
@@ -50,7 +50,7 @@ pub fn apt_package_check(
 ) -> HostCheck {
     let Err(why) = answer else {
         let found = format!("it can install {}", list_packages(missing.values()));
-        return HostCheck::pass("packages", host, found);
+        return HostCheck::pass(CheckKind::Packages, host, found);
     };
 
     // apt-get names the packages that it does not know. Any other error affects all packages.
@@ -73,7 +73,7 @@ pub fn apt_package_check(
         ),
         None => help,
     };
-    HostCheck::pass("packages", host, found).fail(ErrorCode::PackageNotFound, help)
+    HostCheck::pass(CheckKind::Packages, host, found).fail(ErrorCode::PackageNotFound, help)
 }
 
 /// Returns a hint that names the service's version in the host's release, if that version is not

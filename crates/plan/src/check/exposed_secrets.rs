@@ -6,7 +6,7 @@ use sdtd_model::id::HostName;
 use crate::desired::DesiredInstance;
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 pub(super) fn exposed_secret_checks(
     context: &RenderContext<'_>,
@@ -21,8 +21,10 @@ pub(super) fn exposed_secret_checks(
                 member.unit
             );
             let help = "use it under `config:` or in a secret setting, not under `env:` or `jvm:`";
-            checks
-                .push(HostCheck::pass("secrets", host, found).warn(ErrorCode::SecretExposed, help));
+            checks.push(
+                HostCheck::pass(CheckKind::Secrets, host, found)
+                    .warn(ErrorCode::SecretExposed, help),
+            );
         }
     }
     checks

@@ -15,10 +15,8 @@ use crate::packages;
 use crate::records::ownership::{help_for_taken_host, owning_cluster};
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
-/// The name of the ownership check. If it fails the plan is refused.
-pub const OWNERSHIP_CHECK: &str = "ownership";
 /// The maximum number of conflicts that are listed by name; the rest are only counted.
 const MAX_LISTED_CONFLICTS: usize = 4;
 
@@ -31,7 +29,7 @@ pub(super) fn ownership_check(
 ) -> HostCheck {
     if let Some(other) = owning_cluster(context.cluster, facts) {
         let cause = format!("it belongs to cluster {other}");
-        return HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause)
+        return HostCheck::pass(CheckKind::Ownership, &host.name, cause)
             .fail(ErrorCode::HostTaken, help_for_taken_host(other));
     }
 
@@ -59,7 +57,7 @@ pub(super) fn ownership_check(
     things.sort();
     things.dedup();
     let Some(first) = things.first() else {
-        return HostCheck::pass(OWNERSHIP_CHECK, &host.name, "nothing is in the way");
+        return HostCheck::pass(CheckKind::Ownership, &host.name, "nothing is in the way");
     };
 
     let (verb, them) = match things.len() {
@@ -77,7 +75,8 @@ pub(super) fn ownership_check(
     let names = things.iter().map(|thing| thing.text.clone());
     let names = text_for_people::join_first(names, MAX_LISTED_CONFLICTS, ", ");
     let cause = format!("{names} {verb} in the way, and this cluster did not create {them}");
-    HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause).fail(ErrorCode::ForeignThingFound, help)
+    HostCheck::pass(CheckKind::Ownership, &host.name, cause)
+        .fail(ErrorCode::ForeignThingFound, help)
 }
 
 /// Returns a failed check if another cluster claims one of these instances' units too.
@@ -94,7 +93,8 @@ fn doubly_owned_units_check<'a>(
         let cause = format!("{unit} belongs to this cluster and to cluster {other}");
         let help =
             "run `sdtd destroy` with the inventory of the cluster that you don't need: it keeps what both have";
-        Some(HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause).fail(ErrorCode::ForeignThingFound, help))
+        let check = HostCheck::pass(CheckKind::Ownership, &host.name, cause);
+        Some(check.fail(ErrorCode::ForeignThingFound, help))
     })
 }
 
@@ -134,7 +134,7 @@ fn claimed_ports_check<'a>(
         let help = format!(
             "give this cluster other ports, such as `services: {{ {service}: {{ ports: {{ {name}: {free} }} }} }}`"
         );
-        let check = HostCheck::pass(OWNERSHIP_CHECK, &host.name, cause);
+        let check = HostCheck::pass(CheckKind::Ownership, &host.name, cause);
         return Some(check.fail(ErrorCode::ForeignThingFound, help));
     }
     None

@@ -19,10 +19,7 @@ use sdtd_model::units::parse_mebibytes;
 
 use crate::render::context::{RenderContext, ServiceContext};
 
-use super::HostCheck;
-
-/// The name under which the job capacity check is reported.
-pub const JOBS_CHECK: &str = "jobs";
+use super::{CheckKind, HostCheck};
 
 /// Memory in MiB, cores, and slots.
 type Amounts = [u64; 3];
@@ -115,11 +112,12 @@ impl Engine<'_> {
         for Worker { host, .. } in &workers {
             for found in &misfits {
                 checks.push(
-                    HostCheck::pass(JOBS_CHECK, host, found).fail(ErrorCode::JobDoesNotFit, help),
+                    HostCheck::pass(CheckKind::Jobs, host, found)
+                        .fail(ErrorCode::JobDoesNotFit, help),
                 );
             }
             if misfits.is_empty() {
-                let check = HostCheck::pass(JOBS_CHECK, host, &total);
+                let check = HostCheck::pass(CheckKind::Jobs, host, &total);
                 checks.push(match count_fitting(taken, sum_amounts(&offers)) {
                     0 => check.warn(ErrorCode::JobDoesNotFit, help),
                     _ => check,

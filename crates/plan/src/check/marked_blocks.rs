@@ -11,7 +11,7 @@ use sdtd_plan_model::{UnpairedBlockMark, read_marked_block};
 use crate::hosts::paths::HostPaths;
 use crate::hosts::preflight_fixes::PreflightFix;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// Returns a failed check for each marked block of sdtd that lacks its begin or its end mark. For
 /// blocks that only `sdtd check --apply` writes, it is a warning.
@@ -68,7 +68,7 @@ fn damaged_block_check(host: &Host, path: &str, unpaired: &UnpairedBlockMark) ->
         ..
     } = unpaired;
     let found = format!("{path}: line {line} is `{mark}`, but the line `{missing}` is missing");
-    HostCheck::pass("marked lines", &host.name, found)
+    HostCheck::pass(CheckKind::MarkedLines, &host.name, found)
 }
 
 fn help_for_damaged_block(unpaired: &UnpairedBlockMark) -> String {

@@ -6,7 +6,8 @@
 //! To add a check:
 //!
 //! 1. Write a function that returns a [`HostCheck`] in the file of its subject, and call it where
-//!    its neighbours are called. A check that can warn or fail needs an error code.
+//!    its neighbours are called. A new subject needs a [`CheckKind`], and a check that can warn
+//!    or fail needs an error code.
 //! 2. If the check needs facts about another path or unit, request them in
 //!    `operations/facts_requests.rs`. For a new kind of fact, see `ARCHITECTURE.md`.
 //! 3. Test it in a scenario, as `tests/scenarios/cases/check.txt` does. The scenarios that run
@@ -21,6 +22,7 @@ pub(crate) mod exposure;
 mod foreign_things;
 pub(crate) mod free_space;
 mod job_capacity;
+mod kind;
 mod marked_blocks;
 pub(crate) mod memory_budget;
 mod name_resolution;
@@ -39,13 +41,12 @@ pub use connections::{
     required_connections,
 };
 pub use distribution_packages::{apt_package_check, missing_apt_packages};
-pub use foreign_things::OWNERSHIP_CHECK;
-pub use job_capacity::JOBS_CHECK;
 pub(crate) use job_capacity::job_capacity_checks;
+pub use kind::CheckKind;
 pub use marked_blocks::damaged_block_checks;
 pub use native_code::{PackageContent, native_code_checks};
 pub use operator_access::operator_access_check;
-pub use system::{SUDO_CHECK, sudo_password_check};
+pub use system::sudo_password_check;
 
 use serde::Serialize;
 
@@ -75,8 +76,9 @@ pub enum CheckVerdict {
 /// The result of one preflight check on one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HostCheck {
-    /// The name of the check, such as `memory`.
-    pub what: &'static str,
+    /// What was checked.
+    #[serde(rename = "what")]
+    pub kind: CheckKind,
     /// The host that was checked.
     pub host: HostName,
     /// Whether the check passed, warned or failed.
@@ -96,9 +98,9 @@ pub struct HostCheck {
 
 impl HostCheck {
     /// Creates a passed check. [`Self::warn`] and [`Self::fail`] change its verdict.
-    pub fn pass(what: &'static str, host: &HostName, found: impl Into<String>) -> Self {
+    pub fn pass(kind: CheckKind, host: &HostName, found: impl Into<String>) -> Self {
         Self {
-            what,
+            kind,
             host: host.clone(),
             verdict: CheckVerdict::Pass,
             code: None,
@@ -118,10 +120,10 @@ impl HostCheck {
         Self { help, fix, ..self }
     }
 
-    /// Whether another check has the same name, verdict and texts; its host may differ.
+    /// Whether another check has the same kind, verdict and texts; its host may differ.
     fn has_same_result(&self, other: &Self) -> bool {
-        (self.what, self.verdict, &self.found, &self.help)
-            == (other.what, other.verdict, &other.found, &other.help)
+        (self.kind, self.verdict, &self.found, &self.help)
+            == (other.kind, other.verdict, &other.found, &other.help)
     }
 
     /// Turns the check into a warning, with what the user can do about it.
@@ -212,7 +214,7 @@ pub fn foreign_thing_problems(checks: &[HostCheck]) -> Vec<Problem> {
     let failed = checks
         .iter()
         .filter(|check| check.verdict == CheckVerdict::Fail);
-    to_problems(failed.filter(|check| check.what == OWNERSHIP_CHECK))
+    to_problems(failed.filter(|check| check.kind == CheckKind::Ownership))
 }
 
 /// Returns the checks with this verdict as problems; hosts with the same result share one.

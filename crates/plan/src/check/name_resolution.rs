@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use crate::desired::DesiredInstance;
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// What the user can do about a name that a host can't resolve.
 const UNRESOLVED_NAME_HELP: &str = "add the name to your DNS or to /etc/hosts on this host, or write IP addresses in the inventory";
@@ -31,7 +31,7 @@ pub(super) fn name_resolution_checks(
         .iter()
         .filter_map(|other| {
             let found = wrong_resolution(host, facts, other)?;
-            let check = HostCheck::pass("names", &host.name, found);
+            let check = HostCheck::pass(CheckKind::NameResolution, &host.name, found);
             Some(if needs_name_of(context, host, other, desired) {
                 check.fail(ErrorCode::NameNotResolved, UNRESOLVED_NAME_HELP)
             } else {
@@ -42,7 +42,7 @@ pub(super) fn name_resolution_checks(
 
     if all.is_empty() && !named.is_empty() {
         all.push(HostCheck::pass(
-            "names",
+            CheckKind::NameResolution,
             &host.name,
             "it resolves the names of all hosts",
         ));

@@ -14,9 +14,7 @@ use sdtd_packages::NativeFile;
 
 use crate::packages::package_request;
 
-use super::HostCheck;
-
-const NATIVE_CODE_CHECK: &str = "native code";
+use super::{CheckKind, HostCheck};
 
 /// What a package contains, which decides whether its native code is essential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +65,7 @@ pub fn native_code_checks(
             None => format!("`{outer_path}`"),
         };
         let found = format!("{service} has {place}, which is built for {problem}");
-        HostCheck::pass(NATIVE_CODE_CHECK, host, found)
+        HostCheck::pass(CheckKind::NativeCode, host, found)
     };
     let mut checks = Vec::new();
 

@@ -8,7 +8,7 @@ use sdtd_inventory::Firewall;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// Warns if the firewall lets `source`, from which SSH has reached `host`, connect to no service.
 ///
@@ -29,9 +29,13 @@ pub fn operator_access_check(
 
     let seen = format!("your SSH connection comes from {source}");
     if is_host || is_client {
-        return HostCheck::pass("firewall", host, format!("{seen}, which is allowed"));
+        return HostCheck::pass(
+            CheckKind::Firewall,
+            host,
+            format!("{seen}, which is allowed"),
+        );
     }
     let found = format!("{seen}, and browsers and clients there will be refused");
     let help = format!("to use the services from there, add {source} to `firewall.allow`");
-    HostCheck::pass("firewall", host, found).warn(ErrorCode::OperatorNotAllowed, help)
+    HostCheck::pass(CheckKind::Firewall, host, found).warn(ErrorCode::OperatorNotAllowed, help)
 }

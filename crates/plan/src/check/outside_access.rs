@@ -9,7 +9,7 @@ use sdtd_plan_model::InstanceView;
 
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// The maximum number of addresses that are listed in one line.
 const MAX_LISTED_ADDRESSES: usize = 3;
@@ -46,7 +46,7 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 let help = "allow only addresses that you trust (in the firewall of the router or host), or use a VPN instead of `outside`";
                 let hosts: BTreeSet<&HostName> = open.iter().map(|m| &m.id.host).collect();
                 for host in hosts {
-                    let check = HostCheck::pass("outside", host, found.clone());
+                    let check = HostCheck::pass(CheckKind::OutsideAccess, host, found.clone());
                     checks.push(check.warn(ErrorCode::OutsideAccess, help));
                 }
             }
@@ -58,7 +58,8 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 );
                 let help = "give all hosts of the service an `outside` address, or none";
                 checks.push(
-                    HostCheck::pass("outside", host, found).warn(ErrorCode::OutsideAccess, help),
+                    HostCheck::pass(CheckKind::OutsideAccess, host, found)
+                        .warn(ErrorCode::OutsideAccess, help),
                 );
             }
         }

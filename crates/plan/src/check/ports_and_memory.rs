@@ -8,8 +8,8 @@ use sdtd_model::id::HostName;
 use crate::desired::DesiredInstance;
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
 use super::memory_budget::memory_budget;
+use super::{CheckKind, HostCheck};
 
 /// Checks the ports of a host's stopped instances. A host without instances gets no check.
 pub(super) fn port_checks(
@@ -30,7 +30,7 @@ pub(super) fn port_checks(
 
     let has_instances = context.placement.instances_on(&host.name).next().is_some();
     if taken.is_empty() && has_instances {
-        return vec![HostCheck::pass("ports", &host.name, "free")];
+        return vec![HostCheck::pass(CheckKind::Ports, &host.name, "free")];
     }
     taken
 }
@@ -77,7 +77,9 @@ fn taken_port_checks(
             "stop that program, or give {service} another port: \
              `services: {{ {service}: {{ ports: {{ {name}: … }} }} }}`"
         );
-        checks.push(HostCheck::pass("ports", &host.name, found).fail(ErrorCode::PortTaken, help));
+        checks.push(
+            HostCheck::pass(CheckKind::Ports, &host.name, found).fail(ErrorCode::PortTaken, help),
+        );
     }
     checks
 }
@@ -127,7 +129,7 @@ pub(super) fn memory_check(
     let found =
         format!("its instances need {least}{sum}M, and {room}M of its {total}M may be used{list}");
 
-    let check = HostCheck::pass("memory", host, found);
+    let check = HostCheck::pass(CheckKind::Memory, host, found);
     if sum > room {
         return check.fail(
             ErrorCode::MemoryTooSmall,

@@ -11,7 +11,7 @@ use sdtd_plan_model::RoleRef;
 
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// Warns before the first deploy if members will store each other's private IP addresses.
 pub(super) fn private_address_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
@@ -40,7 +40,7 @@ pub(super) fn private_address_checks(context: &RenderContext<'_>) -> Vec<HostChe
         let found = format!(
             "the members of {role} store its IP address in their data: if a router gives the hosts new addresses, the cluster is down until you correct the inventory and deploy"
         );
-        let check = HostCheck::pass("addresses", &host, found);
+        let check = HostCheck::pass(CheckKind::PrivateAddresses, &host, found);
         checks.push(check.warn(ErrorCode::PrivateAddressKept, help));
     }
     checks

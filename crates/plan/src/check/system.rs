@@ -10,10 +10,8 @@ use crate::hosts::preflight_fixes::PreflightFix;
 use crate::hosts::sudoers::sudoers_rule;
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
-/// The name of the check for sudo's password.
-pub const SUDO_CHECK: &str = "sudo";
 /// The free space in MiB that a host needs before its first instance starts.
 const MIN_FREE_MB: u64 = 500;
 /// The free space in MiB below which the disk check warns.
@@ -33,7 +31,7 @@ pub(super) fn system_checks(
     desired: &[DesiredInstance],
 ) -> Vec<HostCheck> {
     let mut all = vec![HostCheck::pass(
-        "system",
+        CheckKind::System,
         &host.name,
         format!("{}, {}, login with root rights", facts.os, facts.arch),
     )];
@@ -62,14 +60,14 @@ pub fn sudo_password_check(host: &HostName, user: &str) -> HostCheck {
         help += &format!(", or let `sdtd check --apply` add `{rule}` to sudoers");
     }
     let found = format!("sudo asks for the password of {user}");
-    HostCheck::pass(SUDO_CHECK, host, found).warn(ErrorCode::SudoNeedsPassword, help)
+    HostCheck::pass(CheckKind::Sudo, host, found).warn(ErrorCode::SudoNeedsPassword, help)
 }
 
 fn service_manager_check(host: &Host, facts: &HostFacts) -> HostCheck {
     if facts.systemd {
-        return HostCheck::pass("supervisor", &host.name, "systemd");
+        return HostCheck::pass(CheckKind::Supervisor, &host.name, "systemd");
     }
-    HostCheck::pass("supervisor", &host.name, "systemd is not running").fail(
+    HostCheck::pass(CheckKind::Supervisor, &host.name, "systemd is not running").fail(
         ErrorCode::ServiceManagerMissing,
         "use a system with systemd, such as Debian, Ubuntu or Raspberry Pi OS",
     )
@@ -85,7 +83,7 @@ fn own_name_check(
     let name = &facts.hostname;
     if let Some(address) = facts.resolves.get(name) {
         let found = format!("{name} is {address}");
-        return Some(HostCheck::pass("host name", &host.name, found));
+        return Some(HostCheck::pass(CheckKind::HostName, &host.name, found));
     }
     if !facts.looks_up {
         return None;
@@ -100,7 +98,7 @@ fn own_name_check(
     };
     let found = format!("it can't resolve its own name `{name}`");
     let help = format!("add {line} to its /etc/hosts; otherwise each sudo may take seconds");
-    let check = HostCheck::pass("host name", &host.name, found);
+    let check = HostCheck::pass(CheckKind::HostName, &host.name, found);
     Some(check.warn(ErrorCode::NameNotResolved, help).with_fix(fix))
 }
 
@@ -108,7 +106,7 @@ fn own_name_check(
 fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     let address = facts.resolves.get(&host.address)?;
     let check = HostCheck::pass(
-        "address",
+        CheckKind::AdvertisedAddress,
         &host.name,
         format!("{} resolves to {address}", host.address),
     );
@@ -124,7 +122,11 @@ fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
 /// Warns if the kernel swaps too readily; `None` if the setting is unknown.
 fn swappiness_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     let now = facts.swappiness?;
-    let check = HostCheck::pass("swappiness", &host.name, format!("vm.swappiness is {now}"));
+    let check = HostCheck::pass(
+        CheckKind::Swappiness,
+        &host.name,
+        format!("vm.swappiness is {now}"),
+    );
     if now <= MAX_SWAPPINESS {
         return Some(check);
     }
@@ -154,7 +156,7 @@ fn disk_checks(host: &Host, facts: &HostFacts, min_mb: u64) -> Vec<HostCheck> {
     for (path, disk) in &facts.disks {
         let free = disk.free_mb;
         let found = format!("{free} of {} MiB are free below {path}", disk.total_mb);
-        let check = HostCheck::pass("disk", &host.name, found);
+        let check = HostCheck::pass(CheckKind::Disk, &host.name, found);
 
         checks.push(if free < min_mb {
             check.fail(

@@ -7,7 +7,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
 use sdtd_plan::{
-    CheckVerdict, HostCheck, PlanInput, hashes_in_use, hosts_lacking, missing_packages,
+    CheckKind, CheckVerdict, HostCheck, PlanInput, hashes_in_use, hosts_lacking, missing_packages,
     planned_placement, remove_incomplete_sources,
 };
 
@@ -15,9 +15,6 @@ use crate::error::RunError;
 use crate::session::Session;
 
 use super::package_search::{open_user_packages, request_for_key};
-
-/// The name under which the check of local tools is reported.
-const TOOLS_CHECK: &str = "tools";
 
 /// The packages that a missing tool concerns in the same way, and the hosts that wait for them.
 #[derive(Default)]
@@ -137,7 +134,7 @@ fn missing_tool_problem(
 
 fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostCheck {
     HostCheck {
-        what: TOOLS_CHECK,
+        kind: CheckKind::Tools,
         host,
         verdict,
         code: problem.code,

@@ -2,7 +2,7 @@
 
 use sdtd_model::event::Problem;
 use sdtd_plan::{
-    CheckVerdict, JOBS_CHECK, PackageOffers, PlanError, PlanInput, host_checks,
+    CheckKind, CheckVerdict, PackageOffers, PlanError, PlanInput, host_checks,
     missing_apt_packages, problems_with_verdict,
 };
 
@@ -68,7 +68,7 @@ pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), R
         return Ok(());
     };
     if input.facts.values().any(|facts| facts.record.is_some()) {
-        checks.retain(|check| check.what == "memory" || check.what == JOBS_CHECK);
+        checks.retain(|check| matches!(check.kind, CheckKind::Memory | CheckKind::Jobs));
     }
 
     let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);

@@ -8,7 +8,7 @@ use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::examine_boards;
 use sdtd_plan::{
-    Audience, CheckVerdict, Exposure, HostCheck, PackageOffers, SUDO_CHECK, SudoUsers,
+    Audience, CheckKind, CheckVerdict, Exposure, HostCheck, PackageOffers, SudoUsers,
     current_exposures, exposure_help, foreign_thing_problems, group_equal_checks, host_checks,
     sudo_password_check, sudoers_rule,
 };
@@ -158,11 +158,15 @@ async fn check_boards(run: &CommandRun, observed: &Observed) -> Vec<HostCheck> {
             .iter()
             .filter(|alert| alert.host.as_ref() == Some(host))
         {
-            let check = HostCheck::pass("board", host, alert.sentence());
+            let check = HostCheck::pass(CheckKind::Board, host, alert.sentence());
             checks.push(check.warn(ErrorCode::BoardUnhealthy, alert.help()));
         }
         if checks.len() == count_before {
-            checks.push(HostCheck::pass("board", host, "no signs of trouble"));
+            checks.push(HostCheck::pass(
+                CheckKind::Board,
+                host,
+                "no signs of trouble",
+            ));
         }
     }
     checks
@@ -222,23 +226,27 @@ fn print_checks(
         return out.write_json(document);
     }
 
-    let mut kinds: Vec<&str> = Vec::new();
+    let mut kinds: Vec<CheckKind> = Vec::new();
     for check in document.checks {
-        if !kinds.contains(&check.what) {
-            kinds.push(check.what);
+        if !kinds.contains(&check.kind) {
+            kinds.push(check.kind);
         }
     }
-    let width = kinds.iter().map(|what| what.len()).max().unwrap_or(0);
+    let width = kinds
+        .iter()
+        .map(|kind| kind.name().len())
+        .max()
+        .unwrap_or(0);
 
-    for what in kinds {
-        let of_kind = || document.checks.iter().filter(|check| check.what == what);
+    for kind in kinds {
+        let of_kind = || document.checks.iter().filter(|check| check.kind == kind);
         let passed: Vec<&HostCheck> = of_kind()
             .filter(|c| c.verdict == CheckVerdict::Pass)
             .collect();
         if !passed.is_empty() {
             let mut hosts: Vec<&str> = passed.iter().map(|c| c.host.as_str()).collect();
             hosts.dedup();
-            out.write_check(StatusMark::Done, what, width, &hosts.join(", "))?;
+            out.write_check(StatusMark::Done, kind.name(), width, &hosts.join(", "))?;
             for check in passed.iter().filter(|_| global.verbose) {
                 out.write_wrapped(&format!("    {}: {}", check.host, check.found))?;
             }
@@ -252,11 +260,11 @@ fn print_checks(
                 CheckVerdict::Fail => StatusMark::Failed,
                 _ => StatusMark::Warning,
             };
-            out.write_check(mark, what, width, &found)?;
+            out.write_check(mark, kind.name(), width, &found)?;
             if let Some(help) = &check.help {
                 out.write_wrapped(&format!("    help: {help}"))?;
             }
-            if args.apply && check.fix.is_none() && check.what != SUDO_CHECK {
+            if args.apply && check.fix.is_none() && kind != CheckKind::Sudo {
                 out.write_line("    sdtd can't fix this for you")?;
             }
         }

@@ -1,0 +1,106 @@
+//! The subjects of preflight checks.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+/// What a preflight check examines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckKind {
+    /// Nothing that sdtd did not create is in the cluster's way.
+    Ownership,
+    /// The operating system and the architecture.
+    System,
+    /// Whether sudo needs a password.
+    Sudo,
+    /// Whether systemd runs.
+    Supervisor,
+    /// The host's own name.
+    HostName,
+    /// What the address in the inventory resolves to on the host.
+    AdvertisedAddress,
+    /// Whether the addresses of the hosts are private.
+    PrivateAddresses,
+    /// Whether the host resolves the names of the other hosts.
+    NameResolution,
+    /// The value of `vm.swappiness`.
+    Swappiness,
+    /// Free disk space.
+    Disk,
+    /// Whether the planned ports are free.
+    Ports,
+    /// Whether the instances fit into the host's memory.
+    Memory,
+    /// Whether the jobs fit into their engine's capacity.
+    Jobs,
+    /// Whether other users of the host could read a secret.
+    Secrets,
+    /// Whether sdtd's blocks in shared files have both of their marks.
+    MarkedLines,
+    /// The clock skew.
+    Clock,
+    /// Whether the host shares its identity with another host.
+    Identity,
+    /// Access from outside the network.
+    OutsideAccess,
+    /// The expiry of certificates.
+    Certificate,
+    /// Whether other hosts can connect to the planned ports.
+    Connections,
+    /// Whether the firewall admits the operator's machine.
+    Firewall,
+    /// Whether the distribution has the required packages.
+    Packages,
+    /// Whether the native code in packages can run on the host.
+    NativeCode,
+    /// Whether the operator's machine has the tools that fetch the host's packages.
+    Tools,
+    /// Power, heat and disk errors.
+    Board,
+}
+
+impl CheckKind {
+    /// Returns the name under which `sdtd check` shows the check, also in JSON.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ownership => "ownership",
+            Self::System => "system",
+            Self::Sudo => "sudo",
+            Self::Supervisor => "supervisor",
+            Self::HostName => "host name",
+            Self::AdvertisedAddress => "address",
+            Self::PrivateAddresses => "addresses",
+            Self::NameResolution => "names",
+            Self::Swappiness => "swappiness",
+            Self::Disk => "disk",
+            Self::Ports => "ports",
+            Self::Memory => "memory",
+            Self::Jobs => "jobs",
+            Self::Secrets => "secrets",
+            Self::MarkedLines => "marked lines",
+            Self::Clock => "clock",
+            Self::Identity => "identity",
+            Self::OutsideAccess => "outside",
+            Self::Certificate => "certificate",
+            Self::Connections => "connections",
+            Self::Firewall => "firewall",
+            Self::Packages => "packages",
+            Self::NativeCode => "native code",
+            Self::Tools => "tools",
+            Self::Board => "board",
+        }
+    }
+}
+
+impl fmt::Display for CheckKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl Serialize for CheckKind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
