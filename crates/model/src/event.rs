@@ -257,6 +257,10 @@ pub struct Problem {
     /// Advice on what the user can do about the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
+    /// The services whose entries in the inventory a refusal objects to. It serves decisions within
+    /// a run, and is neither shown nor logged.
+    #[serde(skip)]
+    pub services: Vec<ServiceName>,
 }
 
 impl Problem {
@@ -268,7 +272,15 @@ impl Problem {
             cause: cause.into(),
             log: Vec::new(),
             help: None,
+            services: Vec::new(),
         }
+    }
+
+    /// Adds a service to those that the problem is about.
+    #[must_use]
+    pub fn about(mut self, service: &ServiceName) -> Self {
+        self.services.push(service.clone());
+        self
     }
 
     /// Sets the help text, which says what to do next.

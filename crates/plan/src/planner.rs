@@ -86,11 +86,10 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     // that explanation to its refusals.
     if let Err(PlanError::Refused(problems)) = &mut result {
         for name in removed_services::returning_services(input) {
-            let is_about_service = |problem: &Problem| {
-                problem.code != Some(ErrorCode::InvalidArgument)
-                    && problem.cause.contains(name.as_str())
-            };
-            if problems.iter().any(is_about_service) {
+            if problems
+                .iter()
+                .any(|problem| problem.services.contains(name))
+            {
                 problems.push(removed_services::kept_data_conflict(name));
             }
         }
@@ -463,10 +462,11 @@ fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Proble
         && input.cluster.security.previous.is_some()
         && input.options.instances_to_reinitialize.is_empty()
     {
-        refused.push(security_change_refusal(
+        let refusal = security_change_refusal(
             &format!("the members of {role} change too"),
             "write `security:` as it was, finish the other change with `sdtd deploy`, and change security afterwards",
-        ));
+        );
+        refused.push(refusal.about(&role.service));
     }
     if let Some(transition) = input.transition {
         refused.extend(migrations::resize_refusal_during_migration(

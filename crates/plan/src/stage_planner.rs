@@ -112,7 +112,11 @@ pub(super) fn unreachable_host_refusals(
             let help = format!(
                 "bring {host} back first. If it is dead, undo the change in the inventory, run `sdtd replace {host}`, and make the change afterwards"
             );
-            problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+            problems.push(
+                Problem::new(ErrorCode::AllHostsNeeded, cause)
+                    .about(&role.service)
+                    .with_help(help),
+            );
         }
     }
     problems

@@ -230,6 +230,7 @@ fn to_problems<'a>(these: impl Iterator<Item = &'a HostCheck>) -> Vec<Problem> {
         cause: format!("{hosts}: {}", check.found),
         log: Vec::new(),
         help: check.help.clone(),
+        services: Vec::new(),
     };
     group_equal_checks(these)
         .into_iter()

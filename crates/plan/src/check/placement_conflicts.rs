@@ -36,7 +36,11 @@ pub(crate) fn placement_conflicts(
             let hosts: Vec<&str> = hosts.into_iter().map(HostName::as_str).collect();
             let cause = format!("{name} on {}: {}", hosts.join(", "), refusal.because);
             let help = refusal.help.replace("{host}", hosts[0]);
-            problems.push(Problem::new(ErrorCode::PlacementConflict, cause).with_help(help));
+            problems.push(
+                Problem::new(ErrorCode::PlacementConflict, cause)
+                    .about(name)
+                    .with_help(help),
+            );
         }
     }
     problems

@@ -61,7 +61,11 @@ pub(crate) fn uncoordinated_change_refusals(
             let help = format!(
                 "have `{need}: {{}}` under `services` for this deploy; with one member, the next deploy can remove it"
             );
-            problems.push(Problem::new(ErrorCode::MembersNeedService, cause).with_help(help));
+            problems.push(
+                Problem::new(ErrorCode::MembersNeedService, cause)
+                    .about(&role.service)
+                    .with_help(help),
+            );
         }
     }
     problems

@@ -39,7 +39,9 @@ pub(crate) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanErro
                     problem.cause
                 );
                 let help = "repair the cluster with its present version first; `sdtd status` shows what is down";
-                let problem = Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help);
+                let problem = Problem::new(ErrorCode::VersionChangeRefused, cause)
+                    .about(engine)
+                    .with_help(help);
                 return Err(PlanError::Refused(vec![problem]));
             }
             Err(_) => {

@@ -99,7 +99,11 @@ pub(crate) fn missing_member_refusals(input: PlanInput<'_>) -> Vec<Problem> {
         if returning.contains(&&id.service) && role.is_some_and(|role| role.data.is_some()) {
             let cause = format!("{id} has kept data, but the inventory has no such instance");
             let help = "write the members as they were, and change them once the service runs";
-            problems.push(Problem::new(ErrorCode::MembersNotChangeable, cause).with_help(help));
+            problems.push(
+                Problem::new(ErrorCode::MembersNotChangeable, cause)
+                    .about(&id.service)
+                    .with_help(help),
+            );
         }
     }
     problems

@@ -281,16 +281,13 @@ impl InstancePlacer<'_> {
                     "{key} has no free instance number left: the highest is {}",
                     rule.last
                 );
-                self.refuse(ErrorCode::MembersNotChangeable, cause);
+                let problem = Problem::new(ErrorCode::MembersNotChangeable, cause);
+                self.done.refused.push(problem.about(&role_ref.service));
             }
             self.done.numbers.insert(key.clone(), next);
             *number = Some(next);
         }
         placed.sort_by_key(|(_, number)| *number);
-    }
-
-    fn refuse(&mut self, code: ErrorCode, cause: String) {
-        self.done.refused.push(Problem::new(code, cause));
     }
 
     /// Returns the hosts that have, or are named for, a role with which `role` must not share a
@@ -346,7 +343,8 @@ impl InstancePlacer<'_> {
                 let problem = Problem::new(
                     ErrorCode::RolesShareHost,
                     format!("{id} and {other} must not share a host"),
-                );
+                )
+                .about(&id.service);
                 self.done.refused.push(problem.with_help(
                     "name other hosts for one of the roles, add a host, or write fewer members",
                 ));
@@ -458,7 +456,7 @@ impl InstancePlacer<'_> {
             "write {} into the inventory again",
             describe_slots(existing)
         );
-        let problem = Problem::new(ErrorCode::MembersNotChangeable, cause);
+        let problem = Problem::new(ErrorCode::MembersNotChangeable, cause).about(&role_ref.service);
         self.done.refused.push(problem.with_help(help));
         false
     }
@@ -485,7 +483,7 @@ impl InstancePlacer<'_> {
              replicas (`{}`); add another host first, or lower the number of replicas",
             min_members.key
         );
-        Some(Problem::new(ErrorCode::TooFewMembersForReplicas, cause))
+        Some(Problem::new(ErrorCode::TooFewMembersForReplicas, cause).about(&role_ref.service))
     }
 
     /// Notes the hosts that the inventory dropped, and refuses those whose instances can't leave.
@@ -509,16 +507,23 @@ impl InstancePlacer<'_> {
                     "{name} is a local host, and its folder has its name: if you only renamed the \
                      host, write `root: {folder}` below its new name"
                 );
-                self.refuse(ErrorCode::RemovedWhileRunning, cause);
+                let problem = Problem::new(ErrorCode::RemovedWhileRunning, cause);
+                self.done.refused.push(problem);
             }
         }
-        for what in describe_hosts_with_instances(&stuck) {
+        for (what, instances) in describe_hosts_with_instances(&stuck)
+            .into_iter()
+            .zip(stuck.values())
+        {
             let cause = format!(
                 "{what}, which can't be removed from the running cluster now: put it back; \
                  `sdtd replace OLD --with NEW` replaces a dead host, `sdtd destroy` removes the \
                  whole cluster"
             );
-            self.refuse(ErrorCode::RemovedWhileRunning, cause);
+            self.done.refused.push(Problem {
+                services: instances.iter().map(|id| id.service.clone()).collect(),
+                ..Problem::new(ErrorCode::RemovedWhileRunning, cause)
+            });
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::transitions::relocation::{is_relocated, lost_addresses};
 use crate::transitions::security_steps::security_record_during;
 
 use super::footprints::FootprintSource;
-use super::removed_services::{carry_over, find_removed_services};
+use super::removed_services::{carry_over, find_removed_services, is_key_of};
 use super::unlisted_topics::{topic_keys_to_record, topics_to_record};
 
 /// The suffix of the key under which an instance's first data directory is recorded.
@@ -73,17 +73,24 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
             };
             let problem = match ChangedAddress::from_fixed_value(input, key, old, new) {
                 Some(change) => change.address_change_refusal(input),
-                None => Some(Problem::new(
-                    ErrorCode::FixedSettingChanged,
-                    format!(
-                        "`{key}` can't change from `{old}` to `{new}` after the first deployment"
-                    ),
-                ).with_help(fixed_value_help(key, old))),
+                None => Some(fixed_value_refusal(input, key, old, new)),
             };
             refused.extend(problem.map(|problem| (key.clone(), problem)));
         }
     }
     refused.into_values().collect()
+}
+
+fn fixed_value_refusal(input: PlanInput<'_>, key: &str, old: &str, new: &str) -> Problem {
+    let cause = format!("`{key}` can't change from `{old}` to `{new}` after the first deployment");
+    let services = input.cluster.services.keys();
+    Problem {
+        services: services
+            .filter(|name| is_key_of(key, name))
+            .cloned()
+            .collect(),
+        ..Problem::new(ErrorCode::FixedSettingChanged, cause).with_help(fixed_value_help(key, old))
+    }
 }
 
 /// Returns help on restoring a fixed value in the inventory. `key` has a form such as

@@ -23,16 +23,13 @@ pub(crate) fn empty_start_refusals(
 ) -> Vec<Problem> {
     let lost = instances_with_lost_data(context, desired, initialized_data);
     let mut problems = Vec::new();
-    let mut on_wiped_hosts: BTreeMap<&HostName, Vec<String>> = BTreeMap::new();
+    let mut on_wiped_hosts: BTreeMap<&HostName, Vec<&InstanceId>> = BTreeMap::new();
     for (id, folders) in &lost {
         if instances_to_reinitialize.contains(*id) {
             continue;
         }
         if context.facts[&id.host].record.is_none() {
-            on_wiped_hosts
-                .entry(&id.host)
-                .or_default()
-                .push(id.to_string());
+            on_wiped_hosts.entry(&id.host).or_default().push(id);
         } else {
             problems.push(lost_data_problem(context, id, folders));
         }
@@ -89,12 +86,13 @@ pub(crate) fn has_data_to_set_aside(
 
 fn wiped_host_problem<'a>(
     host: &HostName,
-    instances: &[String],
+    instances: &[&InstanceId],
     all_lost: impl Iterator<Item = &'a InstanceId> + Clone,
 ) -> Problem {
+    let names: Vec<String> = instances.iter().map(ToString::to_string).collect();
     let cause = format!(
         "{host} has nothing of this cluster any more, although it had the data of {}",
-        instances.join(", ")
+        names.join(", ")
     );
 
     // `replace` restores one host, and would be refused for the others.
@@ -108,7 +106,10 @@ fn wiped_host_problem<'a>(
         "if it has a new disk, `{command}` copies its data from the other hosts; otherwise check \
          that its address leads to the right machine"
     );
-    Problem::new(ErrorCode::DataMissing, cause).with_help(help)
+    Problem {
+        services: instances.iter().map(|id| id.service.clone()).collect(),
+        ..Problem::new(ErrorCode::DataMissing, cause).with_help(help)
+    }
 }
 
 fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[String]) -> Problem {
@@ -130,7 +131,9 @@ fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[St
         "mount the disk, or correct `data:` in the inventory; if the data are lost for good, \
          `sdtd deploy --reinitialize {id}` starts it empty{condition}"
     );
-    Problem::new(ErrorCode::DataMissing, cause).with_help(help)
+    Problem::new(ErrorCode::DataMissing, cause)
+        .about(&id.service)
+        .with_help(help)
 }
 
 /// Returns the instances on reachable hosts that have lost data, with the folders.

@@ -79,7 +79,11 @@ impl ChangedAddress {
         } else {
             format!("change the port back to {}", port_part(old))
         };
-        Some(Problem::new(ErrorCode::MemberAddressChanged, cause).with_help(help))
+        Some(
+            Problem::new(ErrorCode::MemberAddressChanged, cause)
+                .about(&self.member.service)
+                .with_help(help),
+        )
     }
 }
 

@@ -95,7 +95,11 @@ pub(crate) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
             let help = format!(
                 "remove `security: on`, and run `sdtd upgrade {name} VERSION` first; `sdtd status` names the versions"
             );
-            refused.push(Problem::new(ErrorCode::InvalidVersion, cause).with_help(help));
+            refused.push(
+                Problem::new(ErrorCode::InvalidVersion, cause)
+                    .about(name)
+                    .with_help(help),
+            );
         }
 
         let spec = folder.descriptor.version_spec(version);
@@ -108,7 +112,8 @@ pub(crate) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
                     needed.version
                 );
                 let help = format!("write `{need}: {{ version: {min_version} }}` under `services`");
-                refused.push(Problem::new(ErrorCode::InvalidVersion, cause).with_help(help));
+                let problem = Problem::new(ErrorCode::InvalidVersion, cause).with_help(help);
+                refused.push(problem.about(name).about(need));
             }
         }
     }

@@ -437,7 +437,9 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     let what = format!("{name} can't change from `{setting}: {at}` to `{end}`");
     let mut add_refusal = |why: String, help: String| {
         all.push(
-            Problem::new(ErrorCode::MigrationRefused, format!("{what}: {why}")).with_help(help),
+            Problem::new(ErrorCode::MigrationRefused, format!("{what}: {why}"))
+                .about(name)
+                .with_help(help),
         )
     };
 
@@ -516,7 +518,11 @@ fn upgrade_refusal_during_migration(migrating: &SettingInMigration<'_>) -> Optio
         "keep {name}'s version in the inventory, finish with `sdtd migrate {0}` and `sdtd migrate {0} --finalize`, and upgrade afterwards",
         migration.name
     );
-    Some(Problem::new(ErrorCode::MigrationRefused, cause).with_help(help))
+    Some(
+        Problem::new(ErrorCode::MigrationRefused, cause)
+            .about(name)
+            .with_help(help),
+    )
 }
 
 /// Refuses to change the members of a role while a setting is migrated; `None` if no members
@@ -534,6 +540,7 @@ pub(crate) fn resize_refusal_during_migration(
             transition.key
         ),
     );
+    let problem = problem.about(&transition.service).about(&role.service);
     Some(problem.with_help("undo the change of members in the inventory first"))
 }
 

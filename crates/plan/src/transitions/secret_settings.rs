@@ -312,12 +312,20 @@ pub(crate) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
                     "remove it from the inventory; `sdtd secret {} {}` prints the value in use",
                     secret.service, secret.name
                 );
-                problems.push(Problem::new(ErrorCode::FixedSettingChanged, cause).with_help(help));
+                problems.push(
+                    Problem::new(ErrorCode::FixedSettingChanged, cause)
+                        .about(secret.service)
+                        .with_help(help),
+                );
             }
             (None, None) if is_recorded => {
                 let cause = format!("`{key}` is in use, but no reachable host keeps its value");
                 let help = "copy it from the service's configuration files into the inventory";
-                problems.push(Problem::new(ErrorCode::SecretMissing, cause).with_help(help));
+                problems.push(
+                    Problem::new(ErrorCode::SecretMissing, cause)
+                        .about(secret.service)
+                        .with_help(help),
+                );
             }
             _ => {}
         }

@@ -69,6 +69,7 @@ pub(crate) fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> V
             );
             problems.push(
                 Problem::new(ErrorCode::OneChangeAtATime, cause)
+                    .about(name)
                     .with_help("undo one of the two changes in the inventory first"),
             );
         }
@@ -101,7 +102,11 @@ fn version_change_refusal(
             "finalize it with `sdtd upgrade {name} --finalize`, or go back with \
              `sdtd upgrade {name} {finalized}`; then change to {new}"
         );
-        return Some(Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help));
+        return Some(
+            Problem::new(ErrorCode::VersionChangeRefused, cause)
+                .about(name)
+                .with_help(help),
+        );
     }
 
     let reason = obstacle_to_change(descriptor, service, runs, new)?;
@@ -118,6 +123,7 @@ fn version_change_refusal(
             ErrorCode::VersionChangeRefused,
             format!("{name} can't change from {runs} to {new}: {reason}"),
         )
+        .about(name)
         .with_help(format!("write `version: {runs}` again{ways}")),
     )
 }
@@ -203,7 +209,11 @@ fn unreachable_during_finalization(input: PlanInput<'_>) -> Vec<Problem> {
             let help = "bring all hosts back first: members that miss the change could lose \
                         contact with the others. If one is dead, keep the new version in the \
                         inventory, and run `sdtd replace HOST` first";
-            problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+            problems.push(
+                Problem::new(ErrorCode::AllHostsNeeded, cause)
+                    .about(name)
+                    .with_help(help),
+            );
         }
     }
     problems
