@@ -117,7 +117,7 @@ pub use transitions::packages_in_use::{
     different_package_warnings, hashes_in_use, hosts_lacking, remove_incomplete_sources,
 };
 pub use transitions::relocation::{
-    earlier_names, is_relocated, pending_addresses_note, relocation_refusal, relocation_warning,
+    earlier_names, is_relocated, is_relocation_plan, pending_addresses_note, relocation_refusal,
 };
 pub use transitions::secret_settings::{SecretSetting, secret_settings, secrets_to_mask};
 pub use transitions::security_steps::{

@@ -15,7 +15,7 @@ use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
-use sdtd_plan_model::RoleRef;
+use sdtd_plan_model::{Plan, RoleRef};
 
 use crate::input::PlanInput;
 use crate::placement::Placement;
@@ -135,7 +135,7 @@ pub fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
 
 /// Returns the warning that explains why a plan stops the whole cluster.
 #[must_use]
-pub fn relocation_warning(input: PlanInput<'_>) -> Problem {
+pub(crate) fn relocation_warning(input: PlanInput<'_>) -> Problem {
     let mut lines = Vec::new();
     for (name, old) in lost_addresses(input) {
         let new = &input.cluster.hosts[name].address;
@@ -145,6 +145,14 @@ pub fn relocation_warning(input: PlanInput<'_>) -> Problem {
     Problem::new(ErrorCode::ServiceInterrupted, cause)
         .with_log(lines)
         .with_help("all data are kept; afterwards, give your clients the new addresses")
+}
+
+/// Whether a plan stops the whole cluster because it is relocated. Only a deploy does that, and
+/// warns of the interruption.
+#[must_use]
+pub fn is_relocation_plan(input: PlanInput<'_>, plan: &Plan) -> bool {
+    let is_interruption = |warning: &Problem| warning.code == Some(ErrorCode::ServiceInterrupted);
+    is_relocated(input) && plan.warnings.iter().any(is_interruption)
 }
 
 /// Refuses to change the members of a relocated cluster, since that needs responsive services.

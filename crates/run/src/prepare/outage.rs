@@ -9,7 +9,7 @@ use sdtd_facts::Facts;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::{interrupted_moves, is_relocated, relocation_warning};
+use sdtd_plan::{interrupted_moves, is_relocation_plan};
 use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
 
 use crate::error::{RunError, refuse_if_any};
@@ -43,8 +43,7 @@ pub async fn check_outage(
 ) -> Result<Vec<Problem>, RunError> {
     let mut notes = Vec::new();
     // A relocation already warns that everything stops, and the services may not respond.
-    let input = session.plan_input(observed);
-    if is_relocated(input) && plan.warnings.contains(&relocation_warning(input)) {
+    if is_relocation_plan(session.plan_input(observed), plan) {
         return Ok(notes);
     }
 
