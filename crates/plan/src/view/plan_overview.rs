@@ -17,6 +17,7 @@ use sdtd_plan_model::{
 };
 
 use crate::hosts::firewall::FIREWALL_UNIT;
+use crate::hosts::paths::is_within;
 
 /// The width of the labels, such as `Restart`, with the gap after them.
 const LABEL_WIDTH: usize = 9;
@@ -254,8 +255,13 @@ fn deletion_lines(plan: &Plan) -> Vec<String> {
         let (loss, path) = match step {
             Step::Remove { path, data: true } => (format!("the data in {path}"), path),
             Step::GiveBack { path, .. } => (format!("everything in {path}"), path),
-            Step::Once { name, env, .. } if env.contains_key(hook_environment::PATHS) => {
-                external.push(name.trim_start_matches("delete ").to_owned());
+            Step::Once { hook, env, .. } if env.contains_key(hook_environment::PATHS) => {
+                external.push(external_loss(
+                    plan,
+                    host,
+                    hook,
+                    &env[hook_environment::PATHS],
+                ));
                 continue;
             }
             _ => continue,
@@ -277,6 +283,16 @@ fn deletion_lines(plan: &Plan) -> Vec<String> {
         })
         .chain(external)
         .collect()
+}
+
+/// Describes the `paths`, one to a line, that a store's `delete_hook` deletes: `/a, /b in store`.
+fn external_loss(plan: &Plan, host: &HostName, hook: &str, paths: &str) -> String {
+    let paths = paths.lines().collect::<Vec<_>>().join(", ");
+    let mut members = plan.view.members.iter();
+    match members.find(|member| &member.id.host == host && is_within(hook, &member.hooks)) {
+        Some(member) => format!("{paths} in {}", member.id.service),
+        None => paths,
+    }
 }
 
 fn move_line(plan: &Plan) -> Option<String> {
