@@ -45,6 +45,9 @@ pub struct Finding {
     /// Other positions in the file that are related to the finding.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<RelatedLocation>,
+    /// Whether the finding is about a value that stands where a map is required.
+    #[serde(skip)]
+    pub expects_map: bool,
 }
 
 /// Another position in the file that is related to a [`Finding`], such as the first of two
@@ -70,6 +73,7 @@ impl Finding {
             label: None,
             help: None,
             also: Vec::new(),
+            expects_map: false,
         }
     }
 

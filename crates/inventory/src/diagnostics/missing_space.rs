@@ -18,7 +18,7 @@ pub(crate) fn explain_missing_space(finding: &mut Finding, text: &str) {
         }
         ErrorCode::UnknownKey => text.get(finding.span.start..).and_then(key_without_space),
         // Other values may well have a colon, such as `host:22`.
-        ErrorCode::InvalidValue if finding.cause.contains("must be a map") => {
+        ErrorCode::InvalidValue if finding.expects_map => {
             text.get(finding.span.start..).and_then(key_without_space)
         }
         _ => None,

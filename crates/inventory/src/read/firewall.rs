@@ -27,7 +27,7 @@ pub(crate) fn read_firewall(
     if matches!(entry.node.value, YamlValue::Scalar(_) | YamlValue::Seq(_)) {
         let help = "write `firewall: { allow: [192.168.1.0/24] }` with the networks of your \
                     clients. For no firewall, remove the key";
-        reader.report_wrong_type(&entry.node, "`firewall`", "a map", help);
+        reader.report_not_a_map(&entry.node, "`firewall`", help);
         return None;
     }
 

@@ -68,7 +68,7 @@ pub(crate) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
                 || "write a name and an address for each: `hosts: { pi1: pi1.local }`".to_owned(),
                 |line| format!("give each a name: `{line}`"),
             );
-            reader.report_wrong_type(&all.node, "`hosts`", "a map", &help);
+            reader.report_not_a_map(&all.node, "`hosts`", &help);
             &[]
         }
         _ => reader.map_entries(&all.node, "`hosts`"),

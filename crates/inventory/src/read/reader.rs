@@ -121,10 +121,9 @@ impl<'a> InventoryReader<'a> {
     /// Returns the entries of a map. Reports any other node, and returns nothing for it.
     pub(crate) fn map_entries<'n>(&mut self, node: &'n YamlNode, what: &str) -> &'n [MapEntry] {
         if !matches!(node.value, YamlValue::Map(_)) {
-            self.report_wrong_type(
+            self.report_not_a_map(
                 node,
                 what,
-                "a map",
                 "write `key: value` lines below it, or `{ key: value }`",
             );
         }
@@ -354,17 +353,29 @@ impl<'a> InventoryReader<'a> {
         wanted: &str,
         help: &str,
     ) {
-        let cause = match &node.value {
-            YamlValue::Null => format!("{what} has no value"),
-            YamlValue::Scalar(_) => {
-                format!("{what} must be {wanted}, not {}", describe_value(node))
-            }
-            YamlValue::Seq(_) | YamlValue::Map(_) => {
-                format!("{what} must be {wanted}, not {}", node.type_name())
-            }
-        };
-        self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+        self.add_finding(wrong_type_error(node, what, wanted).with_help(help));
     }
+
+    /// Reports a node that should be a map.
+    pub(crate) fn report_not_a_map(&mut self, node: &YamlNode, what: &str, help: &str) {
+        self.add_finding(Finding {
+            expects_map: node.value != YamlValue::Null,
+            ..wrong_type_error(node, what, "a map").with_help(help)
+        });
+    }
+}
+
+fn wrong_type_error(node: &YamlNode, what: &str, wanted: &str) -> Finding {
+    let cause = match &node.value {
+        YamlValue::Null => format!("{what} has no value"),
+        YamlValue::Scalar(_) => {
+            format!("{what} must be {wanted}, not {}", describe_value(node))
+        }
+        YamlValue::Seq(_) | YamlValue::Map(_) => {
+            format!("{what} must be {wanted}, not {}", node.type_name())
+        }
+    };
+    Finding::error(ErrorCode::InvalidValue, node.span, cause)
 }
 
 /// Describes a value for messages: a text in backquotes as the user wrote it, a list or map by its

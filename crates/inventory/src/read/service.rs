@@ -288,7 +288,7 @@ fn report_short_form(
         .any(|role| matches!(role.count, CountRule::Everywhere));
     let suggested_key = key.unwrap_or(if on { "on" } else { "version" });
     let help = format!("write `{}: {{ {suggested_key}: … }}`", context.name);
-    reader.report_wrong_type(node, &format!("service `{}`", context.name), "a map", &help);
+    reader.report_not_a_map(node, &format!("service `{}`", context.name), &help);
 }
 
 fn read_settings(
