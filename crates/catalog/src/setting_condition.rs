@@ -18,13 +18,18 @@ impl SettingCondition {
     /// Whether these settings satisfy the condition.
     #[must_use]
     pub fn holds_with(&self, settings: &BTreeMap<String, Json>) -> bool {
-        self.0.iter().all(|(name, wanted)| {
-            let given = settings.get(name).unwrap_or(&Json::Null);
-            match wanted {
-                Json::Array(allowed) => allowed.contains(given),
-                _ => given == wanted,
-            }
-        })
+        self.setting_names()
+            .all(|name| self.allows(name, settings.get(name).unwrap_or(&Json::Null)))
+    }
+
+    /// Whether the condition can hold if a setting has this value.
+    #[must_use]
+    pub fn allows(&self, setting: &str, value: &Json) -> bool {
+        match self.0.get(setting) {
+            Some(Json::Array(allowed)) => allowed.contains(value),
+            Some(wanted) => wanted == value,
+            None => true,
+        }
     }
 
     /// Returns the names of the settings that the condition depends on.
@@ -140,5 +145,21 @@ impl ServiceDependency {
     #[must_use]
     pub fn shares_package(&self) -> bool {
         matches!(self, Self::Sometimes(dependency) if dependency.package)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn condition_allows_only_its_whole_values() {
+        let when = json!({ "mode": ["cluster-ha", "migrating"] });
+        let when: SettingCondition = serde_json::from_value(when).unwrap();
+        let allows = |value: &str| when.allows("mode", &json!(value));
+        assert!(allows("cluster-ha") && allows("migrating"));
+        assert!(!allows("cluster") && !allows("mode"));
     }
 }

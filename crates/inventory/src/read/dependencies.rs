@@ -257,7 +257,7 @@ fn setting_without_dependency(
     let choices = &spec.one_of;
     let other = choices
         .iter()
-        .find(|value| !when.to_string().contains(*value))?;
+        .find(|value| !when.allows(setting, &value.as_str().into()))?;
     Some(format!("`{setting}: {other}` to `{}`", of.name))
 }
 
