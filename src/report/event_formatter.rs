@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_model::event::{Event, EventKind, Outcome};
+use sdtd_model::event::{Event, EventKind, Outcome, RunPhase};
 
 use super::lines;
 use super::progress::{RunProgress, WaveProgress};
@@ -120,8 +120,8 @@ impl EventFormatter {
             }
             EventKind::Phase { name } => {
                 // The phase `moves` is part of planning, and prints nothing below its heading.
-                let level = match name.as_str() {
-                    "moves" => Verbosity::Verbose,
+                let level = match name {
+                    RunPhase::Moves => Verbosity::Verbose,
                     _ => Verbosity::Normal,
                 };
                 lines.extend(self.line_at(level, lines::phase_heading(name)))

@@ -3,7 +3,7 @@
 //! Pure functions; which of the lines are shown, and when, is decided in `event_formatter`.
 
 use sdtd_model::error_code::{ErrorCode, code_suffix};
-use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::event::{Outcome, Problem, RunPhase};
 use sdtd_model::text_for_people::describe_plan_size;
 
 use super::output::color_diff_line;
@@ -31,27 +31,25 @@ pub(super) fn run_started(command: &str, cluster: &str, version: &str, run: &str
 }
 
 /// Returns the title of a run's phase in bold, such as `Planning` for `plan`.
-pub(super) fn phase_heading(name: &str) -> String {
-    strong(phase_title(name))
+pub(super) fn phase_heading(phase: &RunPhase) -> String {
+    strong(phase_title(phase))
 }
 
-/// Returns the title of a phase for people, such as `Planning` for `plan`; an unknown name stays as
-/// it is.
-pub(super) fn phase_title(name: &str) -> &str {
-    match name {
-        "facts" => "Checking the hosts",
-        "packages" => "Preparing packages",
-        "bundle" => "Writing the bundle",
-        "plan" => "Planning",
-        "moves" => "Planning the data moves",
-        "apply" => "Applying",
-        "backup" => "Backing up",
-        "checksums" => "Checking the backup",
-        "rehearsal" => "Loading it beside the live data",
-        "save" => "Saving the data that will be overwritten",
-        "restore" => "Restoring",
-        "verify" => "Verifying",
-        other => other,
+fn phase_title(phase: &RunPhase) -> &str {
+    match phase {
+        RunPhase::Facts => "Checking the hosts",
+        RunPhase::Packages => "Preparing packages",
+        RunPhase::Bundle => "Writing the bundle",
+        RunPhase::Plan => "Planning",
+        RunPhase::Moves => "Planning the data moves",
+        RunPhase::Apply => "Applying",
+        RunPhase::Backup => "Backing up",
+        RunPhase::Checksums => "Checking the backup",
+        RunPhase::Rehearsal => "Loading it beside the live data",
+        RunPhase::Save => "Saving the data that will be overwritten",
+        RunPhase::Restore => "Restoring",
+        RunPhase::Verify => "Verifying",
+        RunPhase::Titled(title) => title,
     }
 }
 

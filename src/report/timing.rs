@@ -44,7 +44,7 @@ pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
                 if let Some(phase) = rows.iter_mut().rev().find(|row| !row.wave) {
                     phase.to_ms = at;
                 }
-                rows.push(phase_timing(name, at, end));
+                rows.push(phase_timing(name.as_str(), at, end));
             }
             EventKind::WaveStarted {
                 wave, needs: of, ..
@@ -169,13 +169,12 @@ pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sdtd_model::event::RunPhase;
     use sdtd_model::event::{Outcome, SCHEMA_VERSION};
 
     #[test]
     fn timeline_nests_waves_under_phases_and_marks_critical_path() {
-        let phase = |name: &str| EventKind::Phase {
-            name: name.to_owned(),
-        };
+        let phase = |name| EventKind::Phase { name };
         let step = |host: &str, took_ms| EventKind::StepFinished {
             wave: "start".to_owned(),
             host: host.parse().unwrap(),
@@ -205,8 +204,8 @@ mod tests {
             outcome: Outcome::Changed,
         };
         let at = [
-            (50, phase("facts")),
-            (100, phase("apply")),
+            (50, phase(RunPhase::Facts)),
+            (100, phase(RunPhase::Apply)),
             (100, sent),
             (100, aside),
             (200, over("aside")),
@@ -215,7 +214,7 @@ mod tests {
             (400, step("a", 40)),
             (450, step("b", 90)),
             (500, ended),
-            (600, phase("verify")),
+            (600, phase(RunPhase::Verify)),
             (
                 1000,
                 EventKind::Note {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::event::{Outcome, Problem, RunPhase};
 use sdtd_model::id::{ClusterName, ServiceName};
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::UnfinishedRestores;
@@ -63,7 +63,7 @@ pub async fn create_backup(
         }
     }
 
-    session.events.emit_phase("backup");
+    session.events.emit_phase(RunPhase::Backup);
     let mut draft = BackupDraft::begin(session, destination, options.only.clone()).await?;
     if options.only.is_empty() {
         for service in list_other_data(session) {

@@ -6,7 +6,7 @@ use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::event::{Outcome, Problem, RunPhase};
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_run::verify::Prober;
 use sdtd_run::{RunError, Session};
@@ -76,7 +76,7 @@ impl PreparedRestore {
             store.ensure_deployed().map_err(RunError::refused)?;
         }
 
-        session.events.emit_phase("checksums");
+        session.events.emit_phase(RunPhase::Checksums);
         for dump in &restore.manifest.stores {
             let files = restore.files_of(dump);
             for file in dump.files() {
@@ -139,7 +139,7 @@ impl PreparedRestore {
     /// # Errors
     /// When the run is interrupted.
     pub async fn rehearse(&self) -> Result<Vec<(ServiceName, Problem)>, RunError> {
-        self.session.events.emit_phase("rehearsal");
+        self.session.events.emit_phase(RunPhase::Rehearsal);
         let mut problems = Vec::new();
         for dump in &self.manifest.stores {
             let store = self.open_store(dump)?;

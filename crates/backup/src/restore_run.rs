@@ -17,7 +17,7 @@ use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_catalog::hook_environment;
 use sdtd_host::lock::ClusterLock;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Outcome, Problem, describe_problems};
+use sdtd_model::event::{Outcome, Problem, RunPhase, describe_problems};
 use sdtd_model::format::shell::quote;
 use sdtd_plan::{HostPaths, UnfinishedRestore, UnfinishedRestores};
 use sdtd_run::RunError;
@@ -211,7 +211,7 @@ impl<'a> RestoreRun<'a> {
 
     async fn stage_dumps(&mut self) -> Result<(), RunError> {
         let restore = self.restore;
-        restore.session.events.emit_phase("rehearsal");
+        restore.session.events.emit_phase(RunPhase::Rehearsal);
         let mut problems = Vec::new();
         for dump in &restore.manifest.stores {
             let store = restore.open_store(dump)?;
@@ -292,7 +292,7 @@ impl<'a> RestoreRun<'a> {
         let only = dumps.iter().map(|dump| dump.service.clone()).collect();
         let folder = BackupFolder::on_this_machine(self.options.folder_for_saved_data);
 
-        session.events.emit_phase("save");
+        session.events.emit_phase(RunPhase::Save);
         let mut draft = BackupDraft::begin(session, &folder, only).await?;
         let mut filled = draft.dump_stores(stores).await;
         // A table that the backup lacks is often still unreadable. That must not block the restore.
@@ -325,7 +325,7 @@ impl<'a> RestoreRun<'a> {
     async fn replace_stores(&mut self) -> Result<(), RestoreError> {
         let restore = self.restore;
         let session = &restore.session;
-        session.events.emit_phase("restore");
+        session.events.emit_phase(RunPhase::Restore);
         let mut all_problems = Vec::new();
 
         for (index, dump) in restore.manifest.stores.iter().enumerate() {

@@ -40,10 +40,10 @@ pub enum EventKind {
         /// The version of sdtd that performs the run.
         version: String,
     },
-    /// A phase of the run begins: `facts`, `packages`, `plan`, `apply`, `verify`, `bundle`.
+    /// A phase of the run begins.
     Phase {
-        /// The phase's name.
-        name: String,
+        /// The phase that begins.
+        name: RunPhase,
     },
     /// A host's facts were collected.
     HostFacts {
@@ -236,6 +236,61 @@ impl Outcome {
     #[must_use]
     pub fn unchanged_ok() -> Self {
         Self::Ok { detail: None }
+    }
+}
+
+/// A phase of a run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RunPhase {
+    /// The hosts are observed.
+    Facts,
+    /// Packages are fetched or built.
+    Packages,
+    /// A bundle of packages is written.
+    Bundle,
+    /// The plan is made.
+    Plan,
+    /// Drivers plan the data moves, as a part of planning.
+    Moves,
+    /// The plan is executed.
+    Apply,
+    /// Probes verify the cluster.
+    Verify,
+    /// The stores are dumped.
+    Backup,
+    /// A backup's files are compared with its manifest.
+    Checksums,
+    /// Dumps are loaded beside the live data.
+    Rehearsal,
+    /// The data that a restore overwrites are saved.
+    Save,
+    /// The stores' data are replaced.
+    Restore,
+    /// A phase that is repeated for each host or drill, with a title such as `maintain pi1`.
+    #[serde(untagged)]
+    Titled(String),
+}
+
+impl RunPhase {
+    /// Returns the phase's name, as events have it in JSON.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Facts => "facts",
+            Self::Packages => "packages",
+            Self::Bundle => "bundle",
+            Self::Plan => "plan",
+            Self::Moves => "moves",
+            Self::Apply => "apply",
+            Self::Verify => "verify",
+            Self::Backup => "backup",
+            Self::Checksums => "checksums",
+            Self::Rehearsal => "rehearsal",
+            Self::Save => "save",
+            Self::Restore => "restore",
+            Self::Titled(title) => title,
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::event::{Event, EventKind, Problem, SCHEMA_VERSION};
+use crate::event::{Event, EventKind, Problem, RunPhase, SCHEMA_VERSION};
 
 /// The number of unread events above which progress events are dropped.
 const MAX_UNREAD_EVENTS: usize = 256;
@@ -81,8 +81,8 @@ impl EventSink {
     }
 
     /// Sends an event that a phase of the run begins.
-    pub fn emit_phase(&self, name: impl Into<String>) {
-        self.emit(EventKind::Phase { name: name.into() });
+    pub fn emit_phase(&self, name: RunPhase) {
+        self.emit(EventKind::Phase { name });
     }
 
     /// Sends a line of information for the user.

@@ -13,6 +13,7 @@ use sdtd_host::lock;
 use sdtd_host::lock::{ClusterLock, LockWait};
 use sdtd_inventory::Cluster;
 use sdtd_model::StopSignal;
+use sdtd_model::event::RunPhase;
 use sdtd_model::event_sink::EventSink;
 use sdtd_packages::PackageCache;
 use sdtd_plan::{Placement, PlanInput, cluster_view, planned_placement};
@@ -159,7 +160,7 @@ impl Session {
         mut plan: Plan,
         files: BTreeMap<String, PathBuf>,
     ) -> ExecutionReport {
-        self.events.emit_phase("apply");
+        self.events.emit_phase(RunPhase::Apply);
         plan.multiply_timeouts(self.config.patience);
 
         let executor = Arc::new(Executor {

@@ -2,7 +2,8 @@
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{
-    Event, EventKind, HostSummary, InstanceSummary, Outcome, Problem, RunSummary, SCHEMA_VERSION,
+    Event, EventKind, HostSummary, InstanceSummary, Outcome, Problem, RunPhase, RunSummary,
+    SCHEMA_VERSION,
 };
 use sdtd_model::id::HostName;
 
@@ -85,7 +86,7 @@ fn opening() -> Vec<(u64, EventKind)> {
         (
             5,
             EventKind::Phase {
-                name: "facts".to_owned(),
+                name: RunPhase::Facts,
             },
         ),
         (900, facts("pi1", "Debian 12, aarch64, 8.0 GiB")),
@@ -101,7 +102,7 @@ fn opening() -> Vec<(u64, EventKind)> {
         (
             5001,
             EventKind::Phase {
-                name: "packages".to_owned(),
+                name: RunPhase::Packages,
             },
         ),
         (5100, package(1 << 20)),
@@ -117,7 +118,7 @@ fn opening() -> Vec<(u64, EventKind)> {
         (
             5400,
             EventKind::Phase {
-                name: "plan".to_owned(),
+                name: RunPhase::Plan,
             },
         ),
         (
@@ -136,7 +137,7 @@ fn applying() -> Vec<(u64, EventKind)> {
         (
             6000,
             EventKind::Phase {
-                name: "apply".to_owned(),
+                name: RunPhase::Apply,
             },
         ),
         (
@@ -234,7 +235,7 @@ fn closing() -> Vec<(u64, EventKind)> {
         (
             10_200,
             EventKind::Phase {
-                name: "verify".to_owned(),
+                name: RunPhase::Verify,
             },
         ),
         (

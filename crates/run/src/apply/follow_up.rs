@@ -1,6 +1,6 @@
 //! The work after the last step of a plan: mostly the verification that the cluster is healthy.
 
-use sdtd_model::event::InstanceSummary;
+use sdtd_model::event::{InstanceSummary, RunPhase};
 use sdtd_plan::{missing_marker_warnings, postponed_migration_note};
 use sdtd_plan_model::{ClusterView, Plan};
 
@@ -75,7 +75,7 @@ async fn verify_and_plan_again(
     view: &ClusterView,
     follow_up: FollowUp,
 ) -> Result<Vec<InstanceSummary>, Verification> {
-    session.events.emit_phase("verify");
+    session.events.emit_phase(RunPhase::Verify);
     let prober = session.create_prober(view.clone());
     let (has_passed, remaining, (instances, are_healthy)) = tokio::join!(
         verify_cluster(&prober, &session.events),

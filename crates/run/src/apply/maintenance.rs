@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use sdtd_host::lock::ClusterLock;
 use sdtd_host::{EXIT_TIMED_OUT, HostError, RemoteHost};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Outcome, Problem};
+use sdtd_model::event::{EventKind, Outcome, Problem, RunPhase};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::{
@@ -150,7 +150,9 @@ async fn maintain_hosts(
     while !left.is_empty() {
         let observed = observe_all(session).await?;
         let host = left.remove(find_next_host(session, &observed, &left).await);
-        session.events.emit_phase(format!("maintain {host}"));
+        session
+            .events
+            .emit_phase(RunPhase::Titled(format!("maintain {host}")));
         maintain_host(session, lock, &host, task, &observed).await?;
     }
     Ok(())

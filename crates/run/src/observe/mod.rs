@@ -27,7 +27,7 @@ use tracing::debug;
 use sdtd_facts::FactsError;
 use sdtd_host::{HostError, host_problem, host_problems};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Problem};
+use sdtd_model::event::{EventKind, Problem, RunPhase};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_plan::{
@@ -69,7 +69,7 @@ pub async fn observe_reachable(session: &Session) -> Observed {
 /// # Errors
 /// When any host can't be queried, or has another cluster with the same names.
 pub async fn observe_all(session: &Session) -> Result<Observed, RunError> {
-    session.events.emit_phase("facts");
+    session.events.emit_phase(RunPhase::Facts);
     let observed = observe_reachable(session).await;
     if !observed.missing.is_empty() {
         return Err(report_unreachable_hosts(&session.events, &observed.missing));
@@ -84,7 +84,7 @@ pub async fn observe_all(session: &Session) -> Result<Observed, RunError> {
 /// When half of the hosts are unreachable, a reachable host refuses sdtd, or a host has another
 /// cluster with the same names.
 pub async fn observe_majority(session: &Session) -> Result<Observed, RunError> {
-    session.events.emit_phase("facts");
+    session.events.emit_phase(RunPhase::Facts);
     let observed = observe_reachable(session).await;
 
     // Report each missing host, even if the run continues without it.

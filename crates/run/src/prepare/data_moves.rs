@@ -11,7 +11,7 @@ use tracing::debug;
 use sdtd_catalog::descriptor::ScalingSpec;
 use sdtd_driver::{DriverRequest, RefillGoal, ReplicaPlacementGoal, VoterStatus, Voters};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
+use sdtd_model::event::{Problem, RunPhase};
 use sdtd_model::id::InstanceId;
 use sdtd_model::retry::Retry;
 use sdtd_plan::{
@@ -209,7 +209,7 @@ async fn plan_scaling(
         return Ok(None);
     };
 
-    planner.session.events.emit_phase("moves");
+    planner.session.events.emit_phase(RunPhase::Moves);
     let is_running = view.members_of_role(role).any(|m| planner.is_running(m));
     if !is_running {
         return Err(not_running_problem(role, scale));

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use sdtd_inventory::HostReplacement;
+use sdtd_model::event::RunPhase;
 use sdtd_plan::{
     PackageOffers, Placement, PlanInput, SecurityAction, added_package_requests,
     different_package_warnings, is_relocated, missing_packages, relocation_refusal,
@@ -100,7 +101,7 @@ async fn plan_deployment(
     let missing_tools = require_package_sources(session, planner.input()).await?;
     let (packages, files) = offer_packages(&planner, &placement, package_policy).await?;
 
-    session.events.emit_phase("plan");
+    session.events.emit_phase(RunPhase::Plan);
     mark_instances_to_reinitialize(&mut planner, &packages)?;
     if let Some(problem) = relocation_refusal(planner.input(), &placement) {
         return Err(RunError::refused(problem));
@@ -198,7 +199,7 @@ async fn offer_packages(
     let mut offers = PackageOffers::new();
     let mut files = PackageFiles::new();
     if !needed.is_empty() {
-        session.events.emit_phase("packages");
+        session.events.emit_phase(RunPhase::Packages);
         for (key, found) in find_packages(session, planner.observed, needed, package_policy).await?
         {
             if let FoundPackage::File(archive) = &found {

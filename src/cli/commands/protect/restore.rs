@@ -10,7 +10,7 @@ use sdtd_backup::{
 };
 use sdtd_host::lock::ClusterLock;
 use sdtd_model::StopSignal;
-use sdtd_model::event::{EventKind, RunSummary};
+use sdtd_model::event::{EventKind, RunPhase, RunSummary};
 use sdtd_model::id::ServiceName;
 use sdtd_plan::{UnfinishedRestores, find_unfinished_restores};
 use sdtd_plan_model::JobStart;
@@ -103,7 +103,7 @@ async fn confirm_restore(
     let only = args.only.iter().cloned().collect();
     let restore = PreparedRestore::prepare(&run.session, prober, &source, &only).await?;
 
-    run.events.emit_phase("plan");
+    run.events.emit_phase(RunPhase::Plan);
     let present = restore.find_present_data().await?;
     if !present.is_empty() && !args.replace {
         return Err(PreparedRestore::refuse_present_data(present).into());

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_host::host_problems;
-use sdtd_model::event::RunSummary;
+use sdtd_model::event::{RunPhase, RunSummary};
 use sdtd_run::apply::VerificationMarker;
 use sdtd_run::observe::observe_majority;
 use sdtd_run::verify::{instance_summaries, verify_cluster};
@@ -40,7 +40,7 @@ pub(crate) async fn run_verify_command(global: &GlobalArgs, args: &VerifyArgs) -
         }
     }
 
-    run.events.emit_phase("verify");
+    run.events.emit_phase(RunPhase::Verify);
     let prober = run.session.create_prober(view);
     let missing = host_problems(&observed.missing);
     if !verify_cluster(&prober, &run.events).await || !missing.is_empty() {

@@ -10,7 +10,7 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary};
+use sdtd_model::event::{Problem, RunPhase, RunSummary};
 use sdtd_model::id::CpuArchitecture;
 use sdtd_packages::{
     DEFAULT_PYTHON, HostPlatform, PackageCache, PackageError, PackageRequest, WrittenBundle,
@@ -205,10 +205,10 @@ async fn create_bundle(
     out: &Path,
 ) -> Result<WrittenBundle, Vec<Problem>> {
     let events = &reporters.events;
-    events.emit_phase("packages");
+    events.emit_phase(RunPhase::Packages);
     let found = fetch_packages(package_cache, requests, events).await?;
 
-    events.emit_phase("bundle");
+    events.emit_phase(RunPhase::Bundle);
     write_bundle(out, found).await.map_err(|error| {
         let problem = Problem::new(error.code(), error.to_string());
         let help =

@@ -14,7 +14,7 @@ use sdtd_drill::{
 };
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary, SCHEMA_VERSION};
+use sdtd_model::event::{Problem, RunPhase, RunSummary, SCHEMA_VERSION};
 use sdtd_model::text_for_people::group_digits;
 use sdtd_plan::HostPaths;
 use sdtd_run::fleet::host_state_paths;
@@ -219,8 +219,10 @@ async fn run_drills(
 
     let mut reports = Vec::new();
     for drill in &drills {
-        run.events
-            .emit_phase(format!("drill {}: {}", drill.name, drill.title));
+        run.events.emit_phase(RunPhase::Titled(format!(
+            "drill {}: {}",
+            drill.name, drill.title
+        )));
         let report = run_drill(&context, drill).await;
         keep_for_reports(&run, drill, &report);
         reports.push(report);
