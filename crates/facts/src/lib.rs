@@ -24,7 +24,7 @@ pub use footprint::{ExternalPath, RoleFootprint, ServiceFootprint};
 pub use ledger::{Ledger, NeighborCluster, PathClaim};
 pub use model::{
     DirFact, DiskSpace, FINALIZED_FORMAT, Facts, FileFact, HostAccess, HostFacts, HostRecord,
-    ListeningPort, PLAINTEXT_FORMAT, RECORD_FORMAT, UnitFact, is_garbled,
+    ListeningPort, PLAINTEXT_FORMAT, RECORD_FORMAT, UnitFact, UnitState, is_garbled,
 };
 pub use parse::{FactsError, parse_facts, parse_record, read_state_files};
 pub use request::{FOLDER_FUNCTIONS, FactsRequest};

@@ -210,13 +210,59 @@ pub struct DirFact {
     pub owner: String,
 }
 
+/// The `ActiveState` of a systemd unit.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UnitState {
+    /// The unit runs.
+    Active,
+    /// The unit runs, and reloads its configuration.
+    Reloading,
+    /// The unit has not run its command yet, or waits to be restarted.
+    Activating,
+    /// The unit is being stopped.
+    Deactivating,
+    /// The unit was stopped, or never started.
+    #[default]
+    Inactive,
+    /// A state that sdtd only shows, such as `failed`.
+    #[serde(untagged)]
+    Other(String),
+}
+
+impl From<&str> for UnitState {
+    fn from(name: &str) -> Self {
+        match name {
+            "active" => Self::Active,
+            "reloading" => Self::Reloading,
+            "activating" => Self::Activating,
+            "deactivating" => Self::Deactivating,
+            "inactive" => Self::Inactive,
+            other => Self::Other(other.to_owned()),
+        }
+    }
+}
+
+impl std::fmt::Display for UnitState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Active => "active",
+            Self::Reloading => "reloading",
+            Self::Activating => "activating",
+            Self::Deactivating => "deactivating",
+            Self::Inactive => "inactive",
+            Self::Other(name) => name,
+        })
+    }
+}
+
 /// The state of a systemd unit, or of an instance that a control script runs on a local host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnitFact {
     /// Whether the unit's process runs or is being started.
     pub active: bool,
-    /// The unit's `ActiveState`, such as `active` or `activating`.
-    pub state: String,
+    /// The unit's `ActiveState`.
+    pub state: UnitState,
     /// Whether the unit starts at boot.
     pub enabled: bool,
     /// The PID of the unit's main process.
@@ -237,7 +283,7 @@ impl UnitFact {
     #[must_use]
     pub fn is_crash_looping(&self) -> bool {
         let young = self.uptime_s.is_none_or(|s| s < MIN_STABLE_UPTIME_S);
-        self.state == "activating" || (self.restarts > 0 && young)
+        self.state == UnitState::Activating || (self.restarts > 0 && young)
     }
 }
 

@@ -17,7 +17,7 @@ use sdtd_model::id::CpuArchitecture;
 use crate::ledger::{Ledger, NeighborCluster, PathClaim};
 use crate::model::{
     DirFact, DiskSpace, FileFact, HostFacts, HostRecord, ListeningPort, RECORD_FORMAT, UnitFact,
-    is_garbled,
+    UnitState, is_garbled,
 };
 
 /// Why a host's facts can't be used.
@@ -300,9 +300,13 @@ impl FactsReader {
             enabled,
             running,
         } = *unit;
+        let state = UnitState::from(state);
         let fact = UnitFact {
-            active: matches!(state, "active" | "activating" | "reloading"),
-            state: state.to_owned(),
+            active: matches!(
+                state,
+                UnitState::Active | UnitState::Activating | UnitState::Reloading
+            ),
+            state,
             enabled: enabled == "enabled",
             pid: pid.parse().ok().filter(|pid| *pid > 0),
             restarts: restarts.parse().unwrap_or(0),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use sdtd_facts::{DirFact, FileFact, ListeningPort};
+use sdtd_facts::{DirFact, FileFact, ListeningPort, UnitState};
 use sdtd_model::event::Problem;
 use sdtd_plan::{
     CheckVerdict, InstanceSelection, PlanDetail, PlanInput, host_checks, mask_plan, newer_versions,
@@ -178,7 +178,7 @@ fn run_host_state_command(simulator: &mut Simulator, words: &[&str], given: &str
         }),
         ["stopping", unit, host] => simulator.edit_host(host, |state| {
             let unit = state.units.get_mut(unit).unwrap();
-            (unit.active, unit.state) = (false, "deactivating".to_owned());
+            (unit.active, unit.state) = (false, UnitState::Deactivating);
         }),
         ["edit", host, path] => write_file(simulator, host, path, given),
         ["folder", host, path] => simulator.edit_host(host, |state| make_folder(state, path)),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_facts::{DirFact, FileFact, UnitFact};
+use sdtd_facts::{DirFact, FileFact, UnitFact, UnitState};
 use sdtd_model::id::HostName;
 use sdtd_testkit::fake_host::FakeHostState;
 
@@ -77,7 +77,7 @@ fn running_unit(host: &FakeHostState, unit: &str) -> UnitFact {
     let running = host.files.iter().find(|(path, _)| path.ends_with(&end));
     UnitFact {
         active: true,
-        state: "active".to_owned(),
+        state: UnitState::Active,
         enabled: true,
         pid: Some(1),
         running: running.map(|(_, file)| file.text.trim().to_owned()),

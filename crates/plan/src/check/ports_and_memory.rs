@@ -1,6 +1,6 @@
 //! Checks that a host has free ports and enough memory for the instances that are placed on it.
 
-use sdtd_facts::{HostFacts, ListeningPort};
+use sdtd_facts::{HostFacts, ListeningPort, UnitState};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
@@ -39,7 +39,7 @@ pub(super) fn port_checks(
 /// restart.
 fn may_hold_ports(facts: &HostFacts, unit: &str) -> bool {
     let unit = facts.units.get(unit);
-    unit.is_some_and(|unit| unit.active || unit.state == "deactivating")
+    unit.is_some_and(|unit| unit.active || unit.state == UnitState::Deactivating)
 }
 
 /// Returns a failed check for each port of an instance on which another program listens.

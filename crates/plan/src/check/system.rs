@@ -182,7 +182,7 @@ mod tests {
     fn min_free_space_applies_to_new_and_crash_looping_units() {
         let unit = |state: &str, restarts| UnitFact {
             active: state == "active",
-            state: state.to_owned(),
+            state: state.into(),
             restarts,
             uptime_s: Some(5),
             ..UnitFact::default()

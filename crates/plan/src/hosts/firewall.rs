@@ -2,7 +2,7 @@
 
 use tracing::debug;
 
-use sdtd_facts::{Facts, FactsRequest, HostFacts};
+use sdtd_facts::{Facts, FactsRequest, HostFacts, UnitState};
 use sdtd_inventory::{Cluster, Firewall, Host};
 use sdtd_model::id::HostName;
 
@@ -87,7 +87,7 @@ pub(crate) fn deployed_firewall(cluster: &Cluster, facts: &Facts) -> Option<Fire
         let is_stopped = facts
             .units
             .get(&paths.unit)
-            .is_some_and(|unit| unit.state != "active");
+            .is_some_and(|unit| unit.state != UnitState::Active);
         if is_stopped || !facts.markers.contains(&paths.marker) {
             return None;
         }

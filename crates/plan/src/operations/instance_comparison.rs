@@ -13,7 +13,7 @@ use tracing::debug;
 
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_catalog::hook_environment;
-use sdtd_facts::{HostFacts, UnitFact};
+use sdtd_facts::{HostFacts, UnitFact, UnitState};
 use sdtd_plan_model::{Step, UnitChange};
 
 use crate::desired::compare::StepCollector;
@@ -252,7 +252,7 @@ impl RoleContext<'_> {
 
         // An instance that was restarted automatically and is running is left alone: it may just
         // have recovered.
-        if unit.state == "activating" {
+        if unit.state == UnitState::Activating {
             because.push("it keeps crashing".to_owned());
             steps.add_unit_change(name, UnitChange::Restart, desired.stop_within);
             return InstanceChange::Start;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_facts::HostFacts;
+use sdtd_facts::{HostFacts, UnitState};
 
 /// Names the files, directories, links, users, packages and units that differ between two snapshots
 /// of a host's facts. Volatile facts, such as free memory, are ignored.
@@ -45,7 +45,7 @@ fn changed_keys<'a, V: PartialEq>(
 fn settled_units(facts: &HostFacts) -> BTreeMap<String, (bool, bool, Option<&str>)> {
     let mut settled = BTreeMap::new();
     for (name, unit) in &facts.units {
-        let is_up = unit.active || unit.state == "activating";
+        let is_up = unit.active || unit.state == UnitState::Activating;
         let state = (is_up, unit.enabled, unit.running.as_deref());
         settled.insert(name.clone(), state);
     }
@@ -62,7 +62,7 @@ mod tests {
         let mut facts = HostFacts::bare("h1", CpuArchitecture::X86_64, 1024);
         let unit = UnitFact {
             active: state == "active",
-            state: state.to_owned(),
+            state: state.into(),
             restarts,
             pid: Some(restarts),
             ..UnitFact::default()

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use tracing::debug;
 
-use sdtd_facts::{DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, parse_record};
+use sdtd_facts::{
+    DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, UnitState, parse_record,
+};
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Step, UnitChange, Wave, replace_marked_block};
 
@@ -172,7 +174,7 @@ fn apply_unit_change(
             *unit = UnitFact {
                 active: true,
                 enabled: true,
-                state: "active".to_owned(),
+                state: UnitState::Active,
                 running: wanted,
                 ..UnitFact::default()
             };

@@ -11,7 +11,7 @@ use tracing::debug;
 
 use sdtd_catalog::Probe;
 use sdtd_driver::ProbeAnswer;
-use sdtd_facts::{FactsRequest, UnitFact};
+use sdtd_facts::{FactsRequest, UnitFact, UnitState};
 use sdtd_host::HostError;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
@@ -51,8 +51,6 @@ const PAUSE_PER_REQUEST_TIME: u32 = 10;
 /// How long a hook must keep reporting `Broken` before the wait fails. Right after a start, the
 /// hook may still see stale state.
 const BROKEN_AFTER: Duration = Duration::from_secs(20);
-/// systemd's state of a unit that has not run its command yet, or waits to be restarted.
-const STATE_ACTIVATING: &str = "activating";
 /// How many log lines are shown with a failure.
 const LOG_LINES: usize = 15;
 /// How far before the start of a wait the log is read, since the service was started earlier.
@@ -209,7 +207,7 @@ impl Executor {
         let mut wait = ReadinessWait::of_wave(wave);
         let probe_unit = || async {
             match self.fetch_unit_state(member).await {
-                Some(unit) if unit.active && unit.state != STATE_ACTIVATING => {
+                Some(unit) if unit.active && unit.state != UnitState::Activating => {
                     ProbeAnswer::Yes(None)
                 }
                 Some(unit) => ProbeAnswer::NotYet(format!("its unit is {}", unit.state)),
@@ -446,7 +444,7 @@ fn lost_host_problem(member: &InstanceView) -> Problem {
 /// A unit that is activating for the first time has not crashed: it runs its `before_start` command,
 /// which may take minutes on a slow host.
 fn is_failing(unit: &UnitFact) -> bool {
-    let is_first_start = unit.state == STATE_ACTIVATING && unit.restarts == 0;
+    let is_first_start = unit.state == UnitState::Activating && unit.restarts == 0;
     !unit.active || (unit.is_crash_looping() && !is_first_start)
 }
 
@@ -564,7 +562,7 @@ mod tests {
     fn a_slow_first_start_is_no_crash() {
         let activating = |restarts| UnitFact {
             active: true,
-            state: STATE_ACTIVATING.to_owned(),
+            state: UnitState::Activating,
             restarts,
             ..UnitFact::default()
         };

@@ -1,6 +1,6 @@
 //! Applies steps to a fake host.
 
-use sdtd_facts::{DirFact, FileFact, PathClaim, is_garbled};
+use sdtd_facts::{DirFact, FileFact, PathClaim, UnitState, is_garbled};
 use sdtd_host::{HostStatePaths, StepResult};
 use sdtd_plan_model::{Step, UnitChange, replace_marked_block};
 
@@ -307,7 +307,11 @@ impl FakeHostState {
                 fact.enabled = false;
             }
         }
-        fact.state = if fact.active { "active" } else { "inactive" }.to_owned();
+        fact.state = if fact.active {
+            UnitState::Active
+        } else {
+            UnitState::Inactive
+        };
     }
 
     /// Whether a path has no content: an empty folder or file, or nothing.

@@ -1,15 +1,16 @@
 //! `sdtd status`: probes every instance over its own protocol, within a fixed deadline.
 
+use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
 use futures_util::future::join_all;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use tokio::task::JoinSet;
 use tracing::debug;
 
 use crate::failure::FailureKind;
-use sdtd_facts::UnitFact;
+use sdtd_facts::{UnitFact, UnitState};
 use sdtd_host::{HostError, HostStatePaths};
 use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
@@ -61,19 +62,46 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const LIST_TOPICS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the brokers may take for two samples of their groups.
 const SAMPLE_GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
-/// The state of an instance in a crash loop, which systemd keeps restarting.
-const STATE_CRASHING: &str = "crashing";
 /// The maximum number and age of the log lines that are shown for a failed instance.
 const MAX_LOG_LINES: usize = 4;
 const MAX_LOG_AGE: Duration = Duration::from_secs(180);
 /// The maximum number of notes on unwritable partitions; `sdtd topics list` has all topics.
 const MAX_BLOCKED_PARTITION_NOTES: usize = 10;
 
+/// What the column `State` says of an instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum InstanceState {
+    /// The instance's host can't be queried. The text names the host's state.
+    HostMissing(&'static str),
+    /// The instance's unit does not exist.
+    Absent,
+    /// The instance is in a crash loop: systemd keeps restarting it.
+    Crashing,
+    Unit(UnitState),
+}
+
+impl fmt::Display for InstanceState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HostMissing(state) => f.write_str(state),
+            Self::Absent => f.write_str("absent"),
+            Self::Crashing => f.write_str("crashing"),
+            Self::Unit(state) => state.fmt(f),
+        }
+    }
+}
+
+impl Serialize for InstanceState {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 /// An instance, as a row of the table or in JSON.
 #[derive(Debug, Clone, Serialize)]
 struct InstanceRow {
     instance: String,
-    state: String,
+    state: InstanceState,
     role: String,
     version: String,
     uptime_s: Option<u64>,
@@ -438,9 +466,10 @@ fn summarize(
         .iter()
         .filter(|row| !row.healthy && !row.leaving && row.is_host_reachable);
     let (crashing, others): (Vec<_>, Vec<_>) =
-        unhealthy.partition(|row| row.state == STATE_CRASHING);
-    let (stopped, ailing): (Vec<_>, Vec<_>) =
-        others.into_iter().partition(|row| row.state != "active");
+        unhealthy.partition(|row| row.state == InstanceState::Crashing);
+    let (stopped, ailing): (Vec<_>, Vec<_>) = others
+        .into_iter()
+        .partition(|row| row.state != InstanceState::Unit(UnitState::Active));
     let ids_of = |rows: Vec<&InstanceRow>| {
         rows.iter()
             .map(|row| row.instance.clone())
@@ -520,7 +549,7 @@ fn table_cells(row: &InstanceRow) -> Vec<String> {
         if row.leaving {
             format!("{}, leaving", row.state)
         } else {
-            row.state.clone()
+            row.state.to_string()
         },
         row.role.clone(),
         describe_version(&row.version).to_owned(),
@@ -572,14 +601,14 @@ async fn explain_failure(
     member: &InstanceView,
     row: &mut InstanceRow,
 ) {
-    if row.healthy || !row.is_host_reachable || row.state == "absent" {
+    if row.healthy || !row.is_host_reachable || row.state == InstanceState::Absent {
         return;
     }
     // Under systemd, an inactive unit was stopped or never started, and its log is of earlier runs.
-    if row.state == "inactive" && !state_paths.pidfiles {
+    if row.state == InstanceState::Unit(UnitState::Inactive) && !state_paths.pidfiles {
         return;
     }
-    let is_crashing = row.state == STATE_CRASHING;
+    let is_crashing = row.state == InstanceState::Crashing;
     // Ignore errors from before the current process started, unless the instance is crash-looping.
     let uptime = row.uptime_s.filter(|_| !is_crashing);
     let max_age = uptime.map_or(MAX_LOG_AGE, |s| MAX_LOG_AGE.min(Duration::from_secs(s)));
@@ -617,25 +646,25 @@ async fn explain_failure(
 async fn instance_row(
     prober: &Prober,
     member: &InstanceView,
-    known: Result<Option<UnitFact>, &str>,
+    known: Result<Option<UnitFact>, &'static str>,
 ) -> InstanceRow {
     let unit = known.clone().ok().flatten().unwrap_or_default();
     let state = match &known {
-        Err(host_state) => (*host_state).to_owned(),
-        Ok(None) => "absent".to_owned(),
-        Ok(Some(unit)) => unit.state.clone(),
+        Err(host_state) => InstanceState::HostMissing(host_state),
+        Ok(None) => InstanceState::Absent,
+        Ok(Some(unit)) => InstanceState::Unit(unit.state.clone()),
     };
     let probed = if unit.active {
         prober.probe_status(member).await
     } else {
-        InstanceStatus::unavailable(&state)
+        InstanceStatus::unavailable(&state.to_string())
     };
     // A single restart is usual after a power cut: a broker's old session has not expired yet.
     let is_crashing = !probed.is_healthy && unit.restarts > 1 && unit.is_crash_looping();
     InstanceRow {
         instance: member.id.to_string(),
         state: if is_crashing {
-            STATE_CRASHING.to_owned()
+            InstanceState::Crashing
         } else {
             state
         },
