@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use sdtd_driver::drill::LoadPhaseKind;
+
 use crate::support::cli::{Cli, path_str};
 use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
@@ -47,7 +49,10 @@ fn upgrade_under_load(cli: &Cli, inventory: &Path, name: &str, args: &[&str]) {
     load.mark_end();
 
     let verdict = load.finish();
-    let during = verdict.phases.iter().find(|phase| phase.name == "during");
+    let during = verdict
+        .phases
+        .iter()
+        .find(|phase| phase.kind == LoadPhaseKind::During);
     let during = during.expect("the verdict has a phase `during`");
     report_progress(&format!(
         "upgrade {}: {:.1} s, {} acknowledged, {} not, writes paused {} ms at most, reads {} ms",

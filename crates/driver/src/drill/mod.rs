@@ -213,11 +213,40 @@ pub struct ReadPass {
     pub trouble: Vec<String>,
 }
 
+/// A part of a load, relative to the fault.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LoadPhaseKind {
+    /// The time before the fault.
+    Before,
+    /// The time of the fault.
+    During,
+    /// The time after the fault was healed.
+    After,
+    /// The whole load.
+    #[default]
+    Whole,
+}
+
+impl LoadPhaseKind {
+    /// Returns the phase's name in tables and messages.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Before => "before",
+            Self::During => "during",
+            Self::After => "after",
+            Self::Whole => "whole",
+        }
+    }
+}
+
 /// The statistics of one phase of a load, such as the time during the fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadPhase {
-    /// The name of the load's phase: `before`, `during`, `after` or `whole`.
-    pub name: String,
+    /// Which part of the load the phase covers.
+    #[serde(rename = "name")]
+    pub kind: LoadPhaseKind,
     /// The length of the phase in milliseconds.
     pub took_ms: u64,
     /// Messages that were acknowledged in the phase.

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_driver::drill::record::{LoadRecord, LoadRecordEntry};
 use sdtd_driver::drill::{
-    ConcurrentReadResult, LoadPhase, LoadVerdict, ReadPass, TimeWindow, TopicPosition,
-    UnacknowledgedMessages,
+    ConcurrentReadResult, LoadPhase, LoadPhaseKind, LoadVerdict, ReadPass, TimeWindow,
+    TopicPosition, UnacknowledgedMessages,
 };
 
 use super::message::StoredMessage;
@@ -296,16 +296,13 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
 fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Vec<String> {
     let mut problems = Vec::new();
     for phase in phases {
-        if evidence.stalls && phase.name == PHASE_DURING {
+        if evidence.stalls && phase.kind == LoadPhaseKind::During {
             continue;
         }
-        let LoadPhase {
-            name,
-            min_acked: least,
-            ..
-        } = phase;
+        let name = phase.kind.name();
+        let least = phase.min_acked;
         let wanted = evidence.least;
-        if *least < wanted {
+        if least < wanted {
             problems.push(format!(
                 "{name}: a partition acknowledged only {least} messages; the check needs {wanted}"
             ));
@@ -317,11 +314,6 @@ fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Ve
     problems
 }
 
-const PHASE_BEFORE: &str = "before";
-const PHASE_DURING: &str = "during";
-const PHASE_AFTER: &str = "after";
-const PHASE_WHOLE: &str = "whole";
-
 /// Returns message counts and pauses for the whole load and, if there was a fault, for before,
 /// during and after it.
 fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
@@ -331,21 +323,26 @@ fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
 
     let mut spans = Vec::new();
     if let Some(TimeWindow { from, to }) = evidence.window {
-        spans.push((PHASE_BEFORE, began, from));
-        spans.push((PHASE_DURING, from, to));
-        spans.push((PHASE_AFTER, to, ended));
+        spans.push((LoadPhaseKind::Before, began, from));
+        spans.push((LoadPhaseKind::During, from, to));
+        spans.push((LoadPhaseKind::After, to, ended));
     }
-    spans.push((PHASE_WHOLE, began, ended.saturating_add(1)));
+    spans.push((LoadPhaseKind::Whole, began, ended.saturating_add(1)));
     spans
         .into_iter()
-        .map(|(name, from, to)| summarize_phase(record, name, from, to))
+        .map(|(kind, from, to)| summarize_phase(record, kind, from, to))
         .collect()
 }
 
 /// Counts a load's acknowledged and read messages in a period, and finds the longest pauses of
 /// producer and reader.
 /// Times are in milliseconds since 1970.
-fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) -> LoadPhase {
+fn summarize_phase(
+    record: &LoadRecord,
+    kind: LoadPhaseKind,
+    start_ms: u64,
+    end_ms: u64,
+) -> LoadPhase {
     let mut acked: BTreeMap<i32, u64> = BTreeMap::new();
     let mut written = Vec::new();
     let mut read = Vec::new();
@@ -368,7 +365,7 @@ fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) 
         .map(|index| acked.get(&index).copied().unwrap_or_default())
         .min();
     LoadPhase {
-        name: name.to_owned(),
+        kind,
         took_ms: end_ms.saturating_sub(start_ms),
         acked: to_u64(written.len()),
         min_acked: least.unwrap_or_default(),

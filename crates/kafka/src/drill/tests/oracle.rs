@@ -106,7 +106,7 @@ fn lossless_load_passes_with_phase_statistics() {
     let phases: Vec<(&str, u64, u64, u64)> = verdict
         .phases
         .iter()
-        .map(|p| (p.name.as_str(), p.acked, p.min_acked, p.producer_pause_ms))
+        .map(|p| (p.kind.name(), p.acked, p.min_acked, p.producer_pause_ms))
         .collect();
     assert_eq!(
         phases,

@@ -12,6 +12,7 @@ use sdtd_catalog::Catalog;
 use sdtd_drill::{
     DrillContext, DrillOutcome, DrillReport, DrillSpec, FaultSpec, count_lost_messages, run_drill,
 };
+use sdtd_driver::drill::LoadPhaseKind;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunPhase, RunSummary, SCHEMA_VERSION};
@@ -451,7 +452,7 @@ fn report_row(report: &DrillReport) -> Vec<String> {
     let placeholder = || "-".to_owned();
     let phases = report.verdict.iter().flat_map(|v| &v.phases);
     let healed = phases
-        .filter(|p| p.name == "whole")
+        .filter(|p| p.kind == LoadPhaseKind::Whole)
         .map(|p| p.reader_pause_ms);
     let format_pause = |ms: Option<u64>| ms.map_or_else(placeholder, format_duration);
     vec![

@@ -356,7 +356,7 @@ fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
 
 fn phase_row(phase: &LoadPhase) -> Vec<String> {
     vec![
-        phase.name.clone(),
+        phase.kind.name().to_owned(),
         format_duration(phase.took_ms),
         phase.acked.to_string(),
         phase.min_acked.to_string(),
