@@ -705,6 +705,18 @@ pub struct ArchivePartSpec {
 }
 
 impl PackageSourceSpec {
+    /// Whether hosts install the package from their Linux distribution.
+    #[must_use]
+    pub fn is_distribution(&self) -> bool {
+        matches!(self, Self::Distribution { .. })
+    }
+
+    /// Whether the package consists of Python wheels.
+    #[must_use]
+    pub fn is_wheels(&self) -> bool {
+        matches!(self, Self::Wheels { .. })
+    }
+
     /// Returns the name by which an inventory chooses this kind of source.
     #[must_use]
     pub fn kind_name(&self) -> &'static str {

@@ -335,8 +335,7 @@ pub(crate) fn package_for_host(
     let has_own_tree = linked_tree.is_some_and(|tree| {
         is_intact(facts, tree) && is_package_of_version(tree, service, &wanted.version)
     });
-    let nothing_else =
-        allowed_sources(package, wanted).all(|source| source.kind_name() == "distribution");
+    let nothing_else = allowed_sources(package, wanted).all(|source| source.is_distribution());
     let offered = match offer {
         Some(PackageOffer::Distribution(apt)) if !has_own_tree => Some(apt.clone()),
         _ => apt_packages.filter(|_| nothing_else && wanted.package.is_none()),
@@ -402,7 +401,7 @@ pub(crate) fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
     let package = folder.and_then(|folder| folder.descriptor.package.as_ref());
     service.package.is_none()
         && package.is_some_and(|package| {
-            allowed_sources(package, service).any(|source| source.kind_name() == "wheels")
+            allowed_sources(package, service).any(|source| source.is_wheels())
         })
 }
 

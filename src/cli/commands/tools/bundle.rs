@@ -175,7 +175,7 @@ fn list_contents(
             let mut sources = package.into_iter().flat_map(|package| &package.sources);
             if !request.sources.is_empty() || request.given.is_some() {
                 contents.requests.push(request);
-            } else if sources.all(|source| source.kind_name() == "distribution") {
+            } else if sources.all(|source| source.is_distribution()) {
                 contents.from_distribution.insert(request.name);
             } else {
                 problems.push(only_in_distribution_problem(&request));
