@@ -20,7 +20,7 @@ use super::cached_checksum::CachedChecksum;
 use super::checksums::{self, ExpectedChecksum, FileChecksums};
 use super::jar_lock_file::JarLockFile;
 use super::local_tools::LocalTool;
-use super::maven::MavenClient;
+use super::maven::{MavenClient, MavenFailureKind};
 use super::package_cache::{PackageCache, find_own_program};
 use super::remote_file::delete_partial_file;
 use super::retry::Retries;
@@ -302,7 +302,8 @@ impl PackageCache {
             .assemble_package(lock, into, work.path(), progress)
             .await;
         if let Err(failure) = assembled {
-            self.maven_down.fetch_or(failure.network, Ordering::Relaxed);
+            let is_down = failure.kind == MavenFailureKind::Network;
+            self.maven_down.fetch_or(is_down, Ordering::Relaxed);
             return Err(failure.error);
         }
 

@@ -36,25 +36,27 @@ pub(crate) struct MavenClient {
     pub(crate) offline: bool,
 }
 
-/// The error of a failed run of Maven, and whether the network was the cause.
+/// The error of a failed run of Maven, and its kind.
 #[derive(Debug)]
 pub(crate) struct MavenFailure {
     pub(crate) error: PackageError,
-    /// Whether the repository could not be reached, so that later runs need not wait for it.
-    pub(crate) network: bool,
+    pub(crate) kind: MavenFailureKind,
 }
 
-impl MavenFailure {
-    fn is_for_missing_pom(&self) -> bool {
-        !self.network && self.error.to_string().contains("artifact descriptor")
-    }
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MavenFailureKind {
+    /// The repository could not be reached, so later runs need not wait for it.
+    Network,
+    /// The repository lacks the POM of a jar.
+    MissingPom,
+    Other,
 }
 
 impl From<PackageError> for MavenFailure {
     fn from(error: PackageError) -> Self {
         Self {
             error,
-            network: false,
+            kind: MavenFailureKind::Other,
         }
     }
 }
@@ -91,7 +93,7 @@ impl MavenClient {
         fs::write(&pom, render_pom(lock, &jars)).map_err(PackageError::io(&pom))?;
 
         match self.run_maven(COPY_GOAL, lock, work, progress).await {
-            Err(failure) if failure.is_for_missing_pom() => {
+            Err(failure) if failure.kind == MavenFailureKind::MissingPom => {
                 self.run_maven(COPY_GOAL_WITHOUT_POMS, lock, work, progress)
                     .await?;
             }
@@ -191,7 +193,7 @@ async fn read_output(
                 let why = format!("mvn printed nothing for {} seconds", IDLE_TIMEOUT.as_secs());
                 return Err(MavenFailure {
                     error: PackageError::Tool { why },
-                    network: true,
+                    kind: MavenFailureKind::Network,
                 });
             }
         };
@@ -233,6 +235,13 @@ fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
         line.split_once("(default-cli) on project package: ")
             .map_or(line, |(_, why)| why)
     });
+    let kind = if network {
+        MavenFailureKind::Network
+    } else if first.is_some_and(|line| line.contains("artifact descriptor")) {
+        MavenFailureKind::MissingPom
+    } else {
+        MavenFailureKind::Other
+    };
     let why = match first {
         Some(line) => format!("mvn: {line}"),
         None => format!("mvn ended with {status}"),
@@ -243,7 +252,7 @@ fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
     } else {
         PackageError::of_failed_tool(why, &errors.join("\n"))
     };
-    MavenFailure { error, network }
+    MavenFailure { error, kind }
 }
 
 /// Verifies the jars in the folder `jars`, and returns them as entries below `into`.

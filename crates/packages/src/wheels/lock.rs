@@ -17,7 +17,7 @@ use tracing::debug;
 
 use sdtd_model::digest::to_hex;
 
-use super::uv::{PackageFile, ResolveError, ResolvedPackage, Uv};
+use super::uv::{PackageFile, ResolveError, ResolveObstacle, ResolvedPackage, Uv};
 use super::{HostPlatform, logical_lines};
 use crate::PackageError;
 use crate::pip::run_pip;
@@ -181,9 +181,7 @@ impl Locker<'_> {
         for line in requirements {
             match self.compile("-", &format!("{options}\n{line}")).await {
                 Ok(_) => good += &format!("\n{line}"),
-                Err(reason) => self
-                    .faults
-                    .push(unresolved_fault(Some(line), &reason.to_string())),
+                Err(reason) => self.faults.push(unresolved_fault(Some(line), &reason)),
             }
         }
 
@@ -193,8 +191,7 @@ impl Locker<'_> {
             self.compile("-", &good).await
         };
         rest.unwrap_or_else(|reason| {
-            self.faults
-                .push(unresolved_fault(None, &reason.to_string()));
+            self.faults.push(unresolved_fault(None, &reason));
             Vec::new()
         })
     }
@@ -340,19 +337,20 @@ fn describe_package(package: &ResolvedPackage) -> String {
     }
 }
 
-fn unresolved_fault(line: Option<&str>, reason: &str) -> RequirementFault {
+fn unresolved_fault(line: Option<&str>, reason: &ResolveError) -> RequirementFault {
     let cause = match line {
         Some(line) => format!("`{line}` can't be resolved: {reason}"),
         None => format!("the requirements can't be resolved: {reason}"),
     };
-    let help = if reason.contains("requested Python version") {
-        "if all hosts have a newer Python, name it: `--python 3.13` is Debian 13's. Or allow an older version"
-    } else if reason.contains("Failed to fetch") {
-        "check this machine's network, and run the command again"
-    } else if reason.contains("unsatisfiable") {
-        "correct the name, or allow other versions"
-    } else {
-        "write one requirement a line, such as `flask==3.1.0`. With Poetry or Pipenv, export a requirements.txt first"
+    let help = match reason.obstacle() {
+        Some(ResolveObstacle::PythonVersion) => {
+            "if all hosts have a newer Python, name it: `--python 3.13` is Debian 13's. Or allow an older version"
+        }
+        Some(ResolveObstacle::Network) => "check this machine's network, and run the command again",
+        Some(ResolveObstacle::Unsatisfiable) => "correct the name, or allow other versions",
+        None => {
+            "write one requirement a line, such as `flask==3.1.0`. With Poetry or Pipenv, export a requirements.txt first"
+        }
     };
     let help = help.to_owned();
     RequirementFault { cause, help }

@@ -84,11 +84,35 @@ pub(super) enum ResolveError {
     Spawn(#[source] std::io::Error),
     #[error("uv: {0}")]
     Wait(#[source] std::io::Error),
-    /// A summary of uv's standard error.
-    #[error("{0}")]
-    Unresolved(String),
+    #[error("{summary}")]
+    Unresolved {
+        obstacle: Option<ResolveObstacle>,
+        /// A summary of uv's standard error.
+        summary: String,
+    },
     #[error("uv's answer can't be read: {0}")]
     Output(#[from] toml::de::Error),
+}
+
+impl ResolveError {
+    /// Returns what kept uv from a solution; `None` if uv gave no known reason.
+    pub(super) fn obstacle(&self) -> Option<ResolveObstacle> {
+        match self {
+            Self::Unresolved { obstacle, .. } => *obstacle,
+            _ => None,
+        }
+    }
+}
+
+/// A reason that uv gives for not resolving the requirements.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ResolveObstacle {
+    /// A package needs a newer Python.
+    PythonVersion,
+    /// The index could not be reached.
+    Network,
+    /// No package has the name, or no version fits.
+    Unsatisfiable,
 }
 
 impl Uv {
@@ -154,7 +178,9 @@ impl Uv {
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             debug!(status = %output.status, ?errors, "uv failed");
-            return Err(ResolveError::Unresolved(summarize_errors(&errors)));
+            let summary = summarize_errors(&errors);
+            let obstacle = find_obstacle(&summary);
+            return Err(ResolveError::Unresolved { obstacle, summary });
         }
 
         let resolution: Resolution = toml::from_slice(&output.stdout)?;
@@ -191,4 +217,14 @@ fn summarize_errors(errors: &str) -> String {
         _ if paragraph.is_empty() => errors.trim().to_owned(),
         _ => paragraph.replace("error: ", "").replace(" cause: ", ": "),
     }
+}
+
+fn find_obstacle(summary: &str) -> Option<ResolveObstacle> {
+    const PHRASES: [(&str, ResolveObstacle); 3] = [
+        ("requested Python version", ResolveObstacle::PythonVersion),
+        ("Failed to fetch", ResolveObstacle::Network),
+        ("unsatisfiable", ResolveObstacle::Unsatisfiable),
+    ];
+    let found = PHRASES.iter().find(|(phrase, _)| summary.contains(phrase));
+    found.map(|(_, obstacle)| *obstacle)
 }
