@@ -20,7 +20,7 @@ use crate::data_summary::{DataSummary, RecordCounts, describe_counts};
 use crate::dump_file::StoreFiles;
 use crate::manifest::{DumpContent, DumpFile};
 use crate::script_stream::{ScriptReport, ScriptStream};
-use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
+use crate::store_results::{DumpedData, ReplaceFailure, StageFailure, compare_data};
 
 /// The pause before an unhealthy instance is probed again. A service may restart its metrics, which
 /// its probes read, when a restore drops a table.
@@ -137,16 +137,17 @@ impl HookStore<'_> {
         files: &StoreFiles,
         file: &DumpFile,
         expected: &DataSummary,
-    ) -> Result<(), Problem> {
-        for instance in self.find_restore_targets().await? {
+    ) -> Result<(), StageFailure> {
+        let targets = self.find_restore_targets().await;
+        for instance in targets.map_err(StageFailure::Unavailable)? {
             let report = self
                 .feed_hook(instance, "stage", files, slice::from_ref(file))
                 .await?;
             // The hook of an older sdtd treats any unknown action as `count`.
             if !report.is_staged {
                 let cause = format!("the backup hook of {} can't stage a dump", instance.id);
-                return Err(Problem::new(ErrorCode::StoreFailed, cause)
-                    .with_help("`sdtd deploy` updates it"));
+                let problem = Problem::new(ErrorCode::StoreFailed, cause);
+                return Err(problem.with_help("`sdtd deploy` updates it").into());
             }
 
             let name = format!("the trial copy of {}", self.name_of(instance));

@@ -16,6 +16,7 @@ use crate::data_summary::{RecordCounts, describe_counts};
 use crate::dump_file::StoreFiles;
 use crate::manifest::{DumpContent, Manifest, StoreDump};
 use crate::store::{Store, StoreAccess, emit_step, select_stores, unless_interrupted};
+use crate::store_results::StageFailure;
 
 /// A backup whose checksums are verified, and whose selected stores are in the inventory.
 pub struct PreparedRestore {
@@ -155,7 +156,8 @@ impl PreparedRestore {
             }
             let staged = self.stage(&store, dump).await;
             self.discard_staged(&store).await;
-            problems.extend(staged?.err().map(|problem| (dump.service.clone(), problem)));
+            let problem = staged?.err().map(StageFailure::into_problem);
+            problems.extend(problem.map(|problem| (dump.service.clone(), problem)));
         }
         Ok(problems)
     }
@@ -165,7 +167,7 @@ impl PreparedRestore {
         &self,
         store: &Store<'_>,
         dump: &StoreDump,
-    ) -> Result<Result<(), Problem>, RunError> {
+    ) -> Result<Result<(), StageFailure>, RunError> {
         let files = self.files_of(dump);
         let staged =
             unless_interrupted(&self.session, async { Ok(store.stage(&files, dump).await) })

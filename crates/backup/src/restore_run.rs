@@ -30,7 +30,7 @@ use crate::prepared_restore::PreparedRestore;
 use crate::script_stream::ScriptStream;
 use crate::store::{Store, StoreAccess, emit_step, interruption, unless_interrupted};
 use crate::store_clients::StoreClients;
-use crate::store_results::ReplaceFailure;
+use crate::store_results::{ReplaceFailure, StageFailure};
 
 /// The options of a restore, and the state that earlier restores have left.
 pub struct RestoreOptions<'a> {
@@ -212,7 +212,7 @@ impl<'a> RestoreRun<'a> {
     async fn stage_dumps(&mut self) -> Result<(), RunError> {
         let restore = self.restore;
         restore.session.events.emit_phase(RunPhase::Rehearsal);
-        let mut problems = Vec::new();
+        let mut failures = Vec::new();
         for dump in &restore.manifest.stores {
             let store = restore.open_store(dump)?;
             let is_needed = match store.restore_method() {
@@ -230,7 +230,7 @@ impl<'a> RestoreRun<'a> {
             }
 
             self.staged.push(dump);
-            problems.extend(restore.stage(&store, dump).await?.err());
+            failures.extend(restore.stage(&store, dump).await?.err());
             // The real load needs the disk space of the trial copy.
             if store.restore_method() == RestoreMethod::Rehearsal {
                 restore.discard_staged(&store).await;
@@ -238,14 +238,14 @@ impl<'a> RestoreRun<'a> {
             }
         }
 
-        let Some(last) = problems.last_mut() else {
+        let Some(last) = failures.pop() else {
             return Ok(());
         };
-        last.help = Some(match last.help.take() {
-            Some(help) if help.contains("`--only`") => help,
-            Some(help) => format!("{help}; `--only` restores the other stores"),
-            None => "`--only` restores the other stores".to_owned(),
-        });
+        let mut problems: Vec<_> = failures
+            .into_iter()
+            .map(StageFailure::into_problem)
+            .collect();
+        problems.push(last.into_problem_with_alternative());
         Err(RunError::Failed(problems))
     }
 

@@ -16,7 +16,7 @@ use crate::data_summary::{DataSummary, RecordCounts};
 use crate::dump_file::StoreFiles;
 use crate::hook_store::HookStore;
 use crate::manifest::{DumpContent, DumpFile};
-use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
+use crate::store_results::{DumpedData, ReplaceFailure, StageFailure, compare_data};
 
 /// How many missing hosts, and how many of their tables, a message lists.
 const MAX_LISTED_NAMES: usize = 20;
@@ -110,15 +110,16 @@ impl ShardedStore<'_> {
     }
 
     /// Has one instance load the parts beside the data, and fails unless all of them have arrived.
-    pub async fn stage(&self, files: &StoreFiles, shards: &[DumpFile]) -> Result<(), Problem> {
-        let instances = self.require_all_instances().await?;
+    pub async fn stage(&self, files: &StoreFiles, shards: &[DumpFile]) -> Result<(), StageFailure> {
+        let instances = self.require_all_instances().await;
+        let instances = instances.map_err(StageFailure::Unavailable)?;
         let loaded = self
             .hook
             .feed_hook(instances[0], "stage", files, shards)
             .await?;
         let found = self.count_on_all(&instances, "count-staged").await?;
         let name = format!("the trial copy of {}", self.hook.service);
-        compare_data(&name, &loaded.summary, &found)
+        Ok(compare_data(&name, &loaded.summary, &found)?)
     }
 
     /// Replaces the data, and returns a problem if they then differ from what was loaded.

@@ -15,7 +15,7 @@ use crate::dump_file::StoreFiles;
 use crate::hook_store::HookStore;
 use crate::manifest::{DumpContent, StoreDump};
 use crate::sharded_store::ShardedStore;
-use crate::store_results::{DumpedData, ReplaceFailure};
+use crate::store_results::{DumpedData, ReplaceFailure, StageFailure};
 use crate::topic_store::TopicStore;
 
 /// A service of a running cluster whose data can be backed up, or one of its instances if each has
@@ -127,7 +127,7 @@ impl<'a> Store<'a> {
 
     /// Loads a dump beside the store's data, and fails unless the same records come back.
     /// [`Self::discard_staged`] must follow, however it ends.
-    pub async fn stage(&self, files: &StoreFiles, dump: &StoreDump) -> Result<(), Problem> {
+    pub async fn stage(&self, files: &StoreFiles, dump: &StoreDump) -> Result<(), StageFailure> {
         match (&self.access, &dump.content) {
             (StoreAccess::Hook(store), DumpContent::Hook(file)) => {
                 store.stage(files, file, &dump.summary).await
@@ -136,9 +136,9 @@ impl<'a> Store<'a> {
                 store.stage(files, shards).await
             }
             (StoreAccess::Topics(store), DumpContent::Topics(topics)) => {
-                store.stage(files, topics).await
+                Ok(store.stage(files, topics).await?)
             }
-            _ => Err(other_kind_problem(dump)),
+            _ => Err(other_kind_problem(dump).into()),
         }
     }
 

@@ -37,3 +37,41 @@ pub(crate) fn compare_data(
     let cause = format!("the data in {name} differ from the backup");
     Err(Problem::new(ErrorCode::RestoredDataDiffer, cause).with_log(differences))
 }
+
+/// Why a dump could not be staged.
+#[derive(Debug)]
+pub(crate) enum StageFailure {
+    /// The store has no usable instance.
+    Unavailable(Problem),
+    /// The dump could not be read or loaded, or other records came back.
+    Failed(Problem),
+}
+
+impl StageFailure {
+    pub(crate) fn into_problem(self) -> Problem {
+        let (Self::Unavailable(problem) | Self::Failed(problem)) = self;
+        problem
+    }
+
+    /// Returns the problem with advice to restore the other stores. The problems of an unavailable
+    /// store and of a damaged dump give that advice themselves.
+    pub(crate) fn into_problem_with_alternative(self) -> Problem {
+        const ADVICE: &str = "`--only` restores the other stores";
+        match self {
+            Self::Failed(mut problem) if problem.code != Some(ErrorCode::BackupDamaged) => {
+                let help = match problem.help.take() {
+                    Some(help) => format!("{help}; {ADVICE}"),
+                    None => ADVICE.to_owned(),
+                };
+                problem.with_help(help)
+            }
+            advised => advised.into_problem(),
+        }
+    }
+}
+
+impl From<Problem> for StageFailure {
+    fn from(problem: Problem) -> Self {
+        Self::Failed(problem)
+    }
+}
