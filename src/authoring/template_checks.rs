@@ -141,10 +141,7 @@ fn span_in_descriptor(check: &FolderCheck<'_>, error: &RenderError) -> Option<So
         return None;
     }
     let Some(line) = &error.source_line else {
-        return error
-            .template
-            .ends_with("(package)")
-            .then(|| check.key_span("package.sources"));
+        return error.descriptor_key.map(|key| check.key_span(key));
     };
     let entry = check
         .entries

@@ -25,6 +25,8 @@ pub struct RenderError {
     pub cause: String,
     /// The text of the template's line at which rendering stopped.
     pub source_line: Option<String>,
+    /// The key of the descriptor that is at fault, if no single line is.
+    pub descriptor_key: Option<&'static str>,
 }
 
 /// Renders the texts and evaluates the expressions of descriptors. They can't include files.
@@ -247,6 +249,7 @@ fn describe_error(name: &str, text: &str, error: &Error) -> RenderError {
         line,
         cause,
         source_line: text.lines().nth(line - 1).map(str::to_owned),
+        descriptor_key: None,
     }
 }
 

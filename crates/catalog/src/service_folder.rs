@@ -67,6 +67,7 @@ impl ServiceFolder {
                 line: 1,
                 cause: format!("the template `{path}` does not exist"),
                 source_line: None,
+                descriptor_key: None,
             });
         }
 

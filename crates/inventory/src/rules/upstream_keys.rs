@@ -286,6 +286,7 @@ fn find_rule_violation(
                 line: 1,
                 cause: format!("`{expression}` has no value"),
                 source_line: None,
+                descriptor_key: None,
             });
         }
         // A limit that is not numeric comes from another invalid key; this rule ignores it.

@@ -573,6 +573,7 @@ pub fn package_request(
         line: 1,
         cause,
         source_line: None,
+        descriptor_key: Some("package.sources"),
     };
 
     let folder = catalog
@@ -641,6 +642,7 @@ pub fn package_request(
                     line: error.line,
                     cause: format!("{}; `sdtd lock-requirements` writes such a file", error.why),
                     source_line: None,
+                    descriptor_key: None,
                 })?;
                 let into = text(into)?;
                 artifact::PackageSource::Maven { lock, into }

@@ -167,6 +167,7 @@ impl RenderContext<'_> {
             line,
             cause: cause.to_owned(),
             source_line: None,
+            descriptor_key: None,
         };
 
         let text = service_context.folder.text_file(file);
