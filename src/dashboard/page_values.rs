@@ -173,7 +173,10 @@ fn instance_badge(
         .alerts
         .iter()
         .find(|alert| alert.kind.is_outage() && subjects.contains(&alert.subject));
-    let role = instance.status.as_ref().map(|status| status.role.as_str());
+    let role = instance
+        .status
+        .as_ref()
+        .and_then(|status| status.known_role());
     let text = match outage.map(|alert| alert.kind) {
         Some(AlertKind::HostDown) => language.translate_text("unreachable"),
         Some(AlertKind::HostRefuses) => "?",
@@ -181,9 +184,7 @@ fn instance_badge(
         Some(AlertKind::InstanceFrozen) => language.translate_text("frozen"),
         Some(_) => language.translate_text("unhealthy"),
         None if instance.process.is_none() => "?",
-        None => role
-            .filter(|role| role.len() > 1)
-            .unwrap_or(language.translate_text("running")),
+        None => role.unwrap_or(language.translate_text("running")),
     };
     InstanceBadge {
         text: text.to_owned(),

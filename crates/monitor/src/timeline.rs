@@ -217,7 +217,7 @@ impl ClusterTimeline {
         }
 
         if let Some(status) = &instance.status
-            && !matches!(status.role.as_str(), "" | "-")
+            && status.known_role().is_some()
             && status.role != *role
         {
             // The first observed role is not a transition.

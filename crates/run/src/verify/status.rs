@@ -19,6 +19,9 @@ use super::probe::Prober;
 /// The timeout for all status probes of one instance, before `--patience` multiplies it.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The role that is shown for an instance whose role probe fails.
+const UNKNOWN_ROLE: &str = "-";
+
 /// Role, version and health of an instance, as its probes report them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct InstanceStatus {
@@ -42,6 +45,12 @@ pub struct InstanceStatus {
 }
 
 impl InstanceStatus {
+    /// Returns the instance's role; `None` if it has no role probe, or the probe has failed.
+    #[must_use]
+    pub fn known_role(&self) -> Option<&str> {
+        Some(self.role.as_str()).filter(|role| !role.is_empty() && *role != UNKNOWN_ROLE)
+    }
+
     /// Creates the status of an instance that can't be probed, with the reason as its health.
     #[must_use]
     pub fn unavailable(reason: &str) -> Self {
@@ -110,7 +119,7 @@ impl Prober {
 
         if let Some(probe) = &probes.role {
             let answer = self.probe_instance(probe, member).await;
-            let captured = answer.value().unwrap_or("-");
+            let captured = answer.value().unwrap_or(UNKNOWN_ROLE);
             let name = probes.role_names.get(captured);
             name.map_or(captured, String::as_str)
                 .clone_into(&mut status.role);
