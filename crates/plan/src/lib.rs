@@ -27,6 +27,7 @@
 //! | `operations` | what is done on hosts, in which order, and behind which gates? |
 //! | `stage_planner` | what does one stage of a deploy do? |
 //! | `planner` | what does a whole deploy do? |
+//! | `observation` | what are the hosts asked, and what do their records add to the inventory? |
 //!
 //! The plans of `start`, `stop`, `restart`, `maintain` and `destroy` begin in `operations`.
 
@@ -35,6 +36,7 @@ mod desired;
 mod host_releases;
 mod hosts;
 mod input;
+mod observation;
 mod operations;
 mod packages;
 mod parallel;
@@ -61,19 +63,18 @@ pub use check::{
     operator_access_check, problems_with_verdict, required_connections, sudo_password_check,
 };
 pub use desired::DesiredFile;
-pub use desired::damage::has_damaged_record;
 pub use host_releases::{choose_versions, release_change_warnings};
 pub use hosts::current_instances::valid_records;
 pub use hosts::firewall::awaits_admission;
 pub use hosts::paths::{HostPaths, is_hook_path};
 pub use hosts::platform::{host_platform, release_with_python};
 pub use hosts::preflight_fixes::PreflightFix;
-pub use hosts::renamed::{apply_new_names, find_renamed_hosts};
 pub use hosts::role_moves::{InterruptedMoves, instances_to_reinitialize, interrupted_moves};
 pub use hosts::sudoers::{SudoUsers, sudoers_rule};
 pub use input::plan_options::{PlanOptions, SecurityAction};
 pub use input::roll_options::{RollOptions, roll_option_refusals};
 pub use input::{PlanError, PlanInput};
+pub use observation::{HostQuery, Observation};
 pub use operations::destroy::{DataRemoval, plan_destroy};
 pub use operations::dynamic_config_questions::dynamic_config_questions;
 pub use operations::facts_requests::facts_requests;
@@ -93,13 +94,11 @@ pub use planner::{
     missing_marker_warnings, plan, plan_of_facts, removal_refusals, rendered_files,
 };
 pub use planning_context::planned_placement;
-pub use records::damaged_files::rebuild_damaged_records;
 pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
-pub use records::obsolete_files::unqueried_config_files;
-pub use records::ownership::{derive_missing_ledgers, owning_cluster, taken_host_refusals};
+pub use records::ownership::{owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
-pub use records::removed_services::{removal_facts_requests, removed_service_notes};
+pub use records::removed_services::removed_service_notes;
 pub use records::unfinished_restores::{
     UnfinishedRestore, UnfinishedRestores, find_unfinished_restores,
 };
@@ -108,16 +107,16 @@ pub use render::certificates::certificate_paths;
 pub use transitions::addresses::lost_voters_problem;
 pub use transitions::finalization::versions_not_finalized;
 pub use transitions::host_replacement::{
-    add_recorded_replacements, hosts_being_replaced, replacements_to_start, unknown_host_refusal,
+    hosts_being_replaced, replacements_to_start, unknown_host_refusal,
 };
 pub use transitions::migrations::{
-    clusters_to_ask_about, postponed_migration_note, recorded_migration_notes, values_to_discover,
+    postponed_migration_note, recorded_migration_notes, values_to_discover,
 };
 pub use transitions::packages_in_use::{
     different_package_warnings, hashes_in_use, hosts_lacking, remove_incomplete_sources,
 };
 pub use transitions::relocation::{
-    earlier_names, is_relocated, is_relocation_plan, pending_addresses_note, relocation_refusal,
+    is_relocated, is_relocation_plan, pending_addresses_note, relocation_refusal,
 };
 pub use transitions::secret_settings::{SecretSetting, secret_settings, secrets_to_mask};
 pub use transitions::security_steps::{

@@ -10,7 +10,7 @@ use super::config_fingerprint::keep_earlier_fingerprint;
 
 /// Whether a host has a record that can't be parsed.
 #[must_use]
-pub fn has_damaged_record(facts: &HostFacts) -> bool {
+pub(crate) fn has_damaged_record(facts: &HostFacts) -> bool {
     let mut damaged = facts.damaged_files.iter();
     damaged.any(|path| path.ends_with(RECORD_SUFFIX))
 }

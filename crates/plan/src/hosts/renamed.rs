@@ -19,7 +19,7 @@ use sdtd_model::id::{HostName, InstanceId};
 /// Returns the hosts that were renamed in the inventory, now or earlier, as a map from old name to
 /// new name. If two hosts have the same record, one is a copy: neither counts as renamed.
 #[must_use]
-pub fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName, HostName> {
+pub(crate) fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName, HostName> {
     let mut found = BTreeMap::new();
     let mut copied = BTreeSet::new();
     for (name, record) in own_records(cluster, facts) {
@@ -51,7 +51,7 @@ pub fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName
 }
 
 /// Replaces the old names of hosts in all records of the facts, and notes them in the cluster.
-pub fn apply_new_names(
+pub(crate) fn apply_new_names(
     cluster: &mut Cluster,
     facts: &mut Facts,
     renamed: BTreeMap<HostName, HostName>,

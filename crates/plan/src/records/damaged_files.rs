@@ -43,7 +43,7 @@ const MAX_LISTED_FILES: usize = 4;
 pub type DamagedFiles = BTreeMap<HostName, BTreeSet<String>>;
 
 /// Rebuilds, in the facts, the record of each host whose record is damaged.
-pub fn rebuild_damaged_records(cluster: &Cluster, catalog: &Catalog, facts: &mut Facts) {
+pub(crate) fn rebuild_damaged_records(cluster: &Cluster, catalog: &Catalog, facts: &mut Facts) {
     let needs_record = |host: &HostFacts| host.record.is_none() && has_damaged_record(host);
     if !facts.values().any(needs_record) {
         return;

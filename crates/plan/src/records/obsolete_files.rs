@@ -24,7 +24,7 @@ pub(crate) type ObsoleteFiles<'a> = BTreeMap<&'a HostName, BTreeMap<&'a String, 
 ///
 /// Hosts are queried for these files, to remove them or to restore them in a rollback.
 #[must_use]
-pub fn unqueried_config_files(
+pub(crate) fn unqueried_config_files(
     cluster: &Cluster,
     catalog: &Catalog,
     facts: &BTreeMap<HostName, HostFacts>,

@@ -27,7 +27,7 @@ use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
 
 /// Derives a ledger from the record for each host whose ledger is missing or damaged.
-pub fn derive_missing_ledgers(
+pub(crate) fn derive_missing_ledgers(
     cluster: &Cluster,
     catalog: &Catalog,
     facts: &mut BTreeMap<HostName, HostFacts>,

@@ -307,7 +307,7 @@ fn parent_of(path: &str) -> &str {
 /// The request covers their units, since the packages of any unit that is not requested count as
 /// another cluster's, and the data directories of apps.
 #[must_use]
-pub fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
+pub(crate) fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
     let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
     let services = find_removed_services(input);
     for service in services.iter().filter(|service| service.is_installed()) {

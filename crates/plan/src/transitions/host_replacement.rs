@@ -27,7 +27,7 @@ use crate::placement::Placement;
 /// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is
 /// back as a new machine. A host counts as new if the inventory lists it again, it responds, and it
 /// has no instance that its replacement runs.
-pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
+pub(crate) fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
     for (host, by) in recorded_replacements(facts) {
         let successor = HostReplacement {
             by: by.clone(),

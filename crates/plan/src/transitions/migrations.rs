@@ -250,7 +250,7 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
 /// Returns a variant of the cluster for each value of a setting in migration. Hosts must report
 /// facts for all variants.
 #[must_use]
-pub fn clusters_to_ask_about(
+pub(crate) fn clusters_to_ask_about(
     cluster: &Cluster,
     catalog: &Catalog,
     facts: &BTreeMap<HostName, HostFacts>,

@@ -77,7 +77,7 @@ fn earlier_addresses(input: PlanInput<'_>) -> impl Iterator<Item = (&Host, &str)
 /// Returns the DNS names that have left the inventory. The hosts must be queried whether they still
 /// resolve these names.
 #[must_use]
-pub fn earlier_names(input: PlanInput<'_>) -> BTreeSet<String> {
+pub(crate) fn earlier_names(input: PlanInput<'_>) -> BTreeSet<String> {
     earlier_addresses(input)
         .filter(|(_, old)| old.parse::<IpAddr>().is_err())
         .map(|(_, old)| old.to_owned())

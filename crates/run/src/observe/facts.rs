@@ -9,6 +9,7 @@ use tracing::{Instrument, debug};
 
 use sdtd_facts::{Facts, FactsRequest};
 use sdtd_host::host_span;
+use sdtd_inventory::Host;
 use sdtd_model::event::EventKind;
 use sdtd_model::id::HostName;
 
@@ -60,12 +61,25 @@ pub(crate) async fn collect_facts(
     (facts, failed)
 }
 
-/// Merges `more` into each host's request.
-pub(super) fn merge_requests(
-    requests: &mut FactsRequests,
-    more: impl IntoIterator<Item = (HostName, FactsRequest)>,
-) {
-    for (host, request) in more {
-        requests.entry(host).or_default().merge(request);
+/// Returns the facts of those hosts that respond, over temporary connections that no plan can use.
+pub(super) async fn collect_facts_outside_fleet(
+    session: &Session,
+    requests: Vec<(Host, FactsRequest)>,
+) -> Facts {
+    let hosts: Vec<Host> = requests.iter().map(|(host, _)| host.clone()).collect();
+    let (connected, _) = session.fleet.connector().connect(hosts).await;
+
+    let mut answers = Facts::new();
+    for (name, remote) in connected {
+        if let Some((_, request)) = requests.iter().find(|(host, _)| host.name == name) {
+            match remote.collect_facts(request).await {
+                Ok(facts) => {
+                    answers.insert(name, facts);
+                }
+                Err(error) => debug!(host = %name, %error, "no answer at a host's old address"),
+            }
+        }
+        remote.close().await;
     }
+    answers
 }

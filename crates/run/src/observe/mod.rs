@@ -1,66 +1,58 @@
 //! Reads the state of the hosts. Changes neither the hosts nor the session.
 //!
-//! The usual cluster takes one round trip to each host. The hosts' records can make more round
-//! trips necessary, in this order:
-//!
-//! 1. The recorded versions differ from the defaults, and have different files.
-//! 2. A host has a new name (`renamed_hosts`), or the records list hosts that have left the
-//!    inventory (`leaving_hosts`).
-//! 3. A setting is migrating, or files, services or DNS names have left the inventory.
+//! [`Observation`] decides what the hosts are asked; this module executes its queries. The usual
+//! cluster takes one round trip to each host.
 //!
 //! `jobs` and `security` ask the running services for what the facts do not show.
 
 pub(crate) mod connectors;
 pub(crate) mod facts;
 pub(crate) mod jobs;
-mod leaving_hosts;
 pub(crate) mod plaintext_clients;
-mod renamed_hosts;
 pub(crate) mod security;
 
 pub use connectors::observe_connectors;
 pub use jobs::{observe_jobs, read_job_log};
 pub use security::{check_certificates, security_notes};
 
-use tracing::debug;
-
-use sdtd_facts::FactsError;
+use sdtd_facts::{Facts, FactsError};
 use sdtd_host::{HostError, host_problem, host_problems};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem, RunPhase};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
-use sdtd_plan::{
-    add_recorded_replacements, choose_versions, clusters_to_ask_about, derive_missing_ledgers,
-    earlier_names, facts_requests, rebuild_damaged_records, removal_facts_requests,
-    secrets_to_mask, unqueried_config_files,
-};
+use sdtd_plan::{HostQuery, Observation, secrets_to_mask};
 
 use crate::error::RunError;
+use crate::fleet::HostErrors;
 use crate::observed::Observed;
 use crate::session::Session;
 
-use facts::{collect_facts, merge_requests};
+use facts::{collect_facts, collect_facts_outside_fleet};
 
 /// Observes the hosts that respond, however few they are.
 pub async fn observe_reachable(session: &Session) -> Observed {
-    let catalog = &session.config.catalog;
-    let mut observed = observe_listed_hosts(session).await;
-    rebuild_damaged_records(&observed.cluster, catalog, &mut observed.facts);
+    let mut cluster = session.inventory.clone();
+    cluster.security.secret_values = security::secret_values(session);
 
-    renamed_hosts::follow_renamed_hosts(session, &mut observed).await;
-    add_recorded_replacements(&mut observed.cluster, &observed.facts);
-    leaving_hosts::add_leaving_hosts(session, &mut observed).await;
-    security::adopt_recorded_security(session, &mut observed);
-    add_facts_of_transitions(session, &mut observed).await;
+    let mut observation = Observation::new(cluster, &session.config.catalog);
+    let mut failures = HostFailures::default();
+    while let Some(query) = observation.next_query() {
+        let (answers, failed) = run_query(session, query, &mut failures).await;
+        observation.add_answers(answers, &failed);
+    }
+    let (cluster, facts) = observation.finish();
 
-    // Again, for the facts that were collected since.
-    rebuild_damaged_records(&observed.cluster, catalog, &mut observed.facts);
-    derive_missing_ledgers(&observed.cluster, catalog, &mut observed.facts);
+    let HostFailures { mut missing, lost } = failures;
+    missing.extend_from_slice(session.fleet.missing());
+    missing.sort_by(|a, b| a.0.cmp(&b.0));
+    let observed = Observed {
+        cluster,
+        facts,
+        missing,
+        lost,
+    };
     (session.config.hide_secrets)(secrets_to_mask(session.plan_input(&observed)));
-
-    observed.missing.extend_from_slice(session.fleet.missing());
-    observed.missing.sort_by(|a, b| a.0.cmp(&b.0));
     observed
 }
 
@@ -142,67 +134,49 @@ pub fn report_unreachable_hosts(events: &EventSink, failed: &[(HostName, HostErr
     }
 }
 
-/// Collects the facts of the inventory's hosts, and resolves the versions that are not pinned.
-async fn observe_listed_hosts(session: &Session) -> Observed {
-    let catalog = &session.config.catalog;
-    let mut cluster = session.inventory.clone();
-    let asked = facts_requests(&cluster, catalog);
-    let (mut facts, mut missing) = collect_facts(session, asked.clone()).await;
-
-    if choose_versions(&mut cluster, catalog, &facts) {
-        let needed = facts_requests(&cluster, catalog);
-        let mut all = asked.clone();
-        merge_requests(&mut all, needed.clone());
-        if all != asked {
-            debug!("asking the hosts again: their versions have other files than the defaults");
-            (facts, missing) = collect_facts(&session.without_events(), needed).await;
-        }
-    }
-
-    Observed {
-        cluster,
-        facts,
-        missing,
-        lost: Vec::new(),
-    }
+/// The errors of the hosts that did not respond, as [`Observed`] has them.
+#[derive(Default)]
+struct HostFailures {
+    missing: HostErrors,
+    lost: HostErrors,
 }
 
-/// Collects facts again if the hosts may have things that the inventory does not describe: the
-/// files of a migration's intermediate values, and files, units and DNS names that were removed.
-async fn add_facts_of_transitions(session: &Session, observed: &mut Observed) {
-    let catalog = &session.config.catalog;
-    let variants = clusters_to_ask_about(&observed.cluster, catalog, &observed.facts);
-    let removed_files = unqueried_config_files(&observed.cluster, catalog, &observed.facts);
-    let removed_services = removal_facts_requests(session.plan_input(observed));
-    let names = earlier_names(session.plan_input(observed));
-    // The usual case: return before the requests are computed again.
-    if variants.is_empty()
-        && removed_files.is_empty()
-        && removed_services.is_empty()
-        && names.is_empty()
-    {
-        return;
-    }
+/// Returns the facts that a query yields and the hosts that fail, whose errors go to `failures`.
+async fn run_query(
+    session: &Session,
+    query: HostQuery,
+    failures: &mut HostFailures,
+) -> (Facts, Vec<HostName>) {
+    let ((answers, failed), errors) = match query {
+        HostQuery::Listed(requests) => (
+            collect_facts(session, requests).await,
+            &mut failures.missing,
+        ),
+        HostQuery::Repeat(requests) => {
+            let missing = &mut failures.missing;
+            missing.retain(|(host, _)| !requests.contains_key(host));
+            (
+                collect_facts(&session.without_events(), requests).await,
+                missing,
+            )
+        }
+        HostQuery::OldAddresses(requests) => {
+            return (
+                collect_facts_outside_fleet(session, requests).await,
+                Vec::new(),
+            );
+        }
+        HostQuery::Connect(hosts) => {
+            let limit = session.config.straggler_wait;
+            let failed = session.fleet.connect_more(&hosts, limit).await;
+            ((Facts::new(), failed), &mut failures.lost)
+        }
+        HostQuery::Leaving(requests) => {
+            (collect_facts(session, requests).await, &mut failures.lost)
+        }
+    };
 
-    let asked = facts_requests(&observed.cluster, catalog);
-    let mut all = asked.clone();
-    for cluster in variants {
-        merge_requests(&mut all, facts_requests(&cluster, catalog));
-    }
-    for (host, paths) in removed_files {
-        all.entry(host).or_default().paths.extend(paths);
-    }
-    merge_requests(&mut all, removed_services);
-    for request in all.values_mut() {
-        request.names.extend(names.iter().cloned());
-    }
-    if all == asked {
-        return;
-    }
-
-    debug!("asking the hosts again: a setting migrates, or something has left the inventory");
-    all.retain(|host, _| observed.facts.contains_key(host));
-    let (facts, failed) = collect_facts(&session.without_events(), all).await;
-    observed.facts = facts;
-    observed.missing.extend(failed);
+    let names = failed.iter().map(|(host, _)| host.clone()).collect();
+    errors.extend(failed);
+    (answers, names)
 }

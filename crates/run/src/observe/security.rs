@@ -28,20 +28,15 @@ use super::plaintext_clients::find_plaintext_clients;
 /// How long the queries to services for [`security_notes`] may take.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Copies into the cluster the values of secret variables, and the recorded state of security that
-/// all instances accept.
-pub(super) fn adopt_recorded_security(session: &Session, observed: &mut Observed) {
+/// Returns the values of the secret variables that may be rendered into files.
+pub(super) fn secret_values(session: &Session) -> Vec<String> {
     // The sudo password is never rendered into a file. It may be a common word such as `server`, so
     // leave it out: storing it must not change a plan.
     let variables = session.secrets.variables.iter();
-    observed.cluster.security.secret_values = variables
+    variables
         .filter(|(name, _)| !is_password_variable(name))
         .map(|(_, value)| value.clone())
-        .collect();
-
-    if let Some(record) = recorded_security(&observed.cluster, &observed.facts) {
-        observed.cluster.security.state = record.common_state().clone();
-    }
+        .collect()
 }
 
 /// Checks the hosts' clocks and certificates by their facts, if the inventory has `security:`.

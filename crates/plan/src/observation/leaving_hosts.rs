@@ -1,67 +1,23 @@
-//! Finds hosts that were removed from the inventory but are still in the other hosts' records, and
-//! connects to them with the recorded settings.
+//! Finds hosts that were removed from the inventory but are still in the other hosts' records, with
+//! the recorded settings to connect to them.
 
 use std::collections::BTreeMap;
-
-use tracing::debug;
 
 use sdtd_facts::{Facts, HostAccess, HostFacts};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::{facts_requests, has_damaged_record};
 
-use crate::observed::Observed;
-use crate::session::Session;
-
-use super::facts::collect_facts;
-
-/// Adds the hosts that only records list: as leaving hosts if they still belong to the cluster, and
-/// as lost hosts if they are unreachable.
-pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed) {
-    let mut hosts = hosts_only_in_records(&observed.cluster, &observed.facts);
-    if hosts.is_empty() {
-        return;
-    }
-    let limit = session.config.straggler_wait;
-    observed.lost = session.fleet.connect_more(&hosts, limit).await;
-    hosts.retain(|host| !observed.is_lost(&host.name));
-
-    // A host's facts request is derived from the cluster, so add the host to the cluster first.
-    let names: Vec<HostName> = hosts.iter().map(|host| host.name.clone()).collect();
-    for host in hosts {
-        observed.cluster.hosts.insert(host.name.clone(), host);
-    }
-    let mut requests = facts_requests(&observed.cluster, &session.config.catalog);
-    requests.retain(|name, _| names.contains(name));
-    let (mut answers, failed) = collect_facts(session, requests).await;
-    observed.lost.extend(failed);
-
-    for name in names {
-        let answer = answers.remove(&name);
-        if let Some(facts) = answer.filter(|facts| is_member(&observed.cluster, &name, facts)) {
-            observed.facts.insert(name, facts);
-            continue;
-        }
-
-        // The host is unreachable, was reinstalled, or is another machine by now.
-        let is_lost = observed.is_lost(&name);
-        debug!(host = %name, is_lost, "leaving out a host that only the records list");
-        observed.cluster.hosts.shift_remove(&name);
-        if let Some(replacement) = observed.cluster.replaced.get_mut(&name) {
-            replacement.gone = !is_lost;
-        }
-    }
-}
+use crate::desired::damage::has_damaged_record;
 
 /// Whether a machine's own record says that it is this host of this cluster. A damaged record also
 /// counts, because it lies in this cluster's state directory.
-fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
+pub(super) fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
     let record = facts.record.as_ref();
     record.is_some_and(|record| record.host == *name && record.cluster == cluster.name.as_str())
         || has_damaged_record(facts)
 }
 
-fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
+pub(super) fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
     let host_records = || facts.values().filter_map(|f| f.record.as_ref());
     // A renamed host is queried under its new name.
     let is_recorded_name = |name: &HostName| host_records().any(|record| &record.host == name);
