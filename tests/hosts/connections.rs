@@ -10,8 +10,7 @@ use sdtd_host::{
 };
 use sdtd_model::id::HostName;
 use sdtd_plan::{
-    CheckVerdict, RequiredConnection, connection_checks, problems_with_verdict, rendered_files,
-    required_connections,
+    CheckVerdict, RequiredConnection, connection_checks, connections_to_test, problems_with_verdict,
 };
 use sdtd_run::observe::observe_all;
 use sdtd_run::prepare::test_connections;
@@ -155,16 +154,7 @@ fn list_required_connections(services: &str) -> BTreeSet<String> {
     with_paused_time(async {
         let (session, _collected) = simulator.create_session();
         let observed = observe_all(&session).await.unwrap();
-        let input = session.plan_input(&observed);
-        let files = rendered_files(input).unwrap();
-
-        let all = required_connections(
-            &observed.cluster,
-            &session.config.catalog,
-            &session.cluster_view(&observed),
-            &files,
-            |_| true,
-        );
+        let all = connections_to_test(session.plan_input(&observed), |_| true).unwrap();
         let line = |c: RequiredConnection| format!("{} > {}:{}", c.from, c.to, c.port);
         all.into_iter().map(line).collect()
     })

@@ -28,6 +28,7 @@
 //! | `stage_planner` | what does one stage of a deploy do? |
 //! | `planner` | what does a whole deploy do? |
 //! | `observation` | what are the hosts asked, and what do their records add to the inventory? |
+//! | `preparation` | what must a run check, test and fetch before it asks for a plan? |
 //!
 //! The plans of `start`, `stop`, `restart`, `maintain` and `destroy` begin in `operations`.
 
@@ -43,6 +44,7 @@ mod parallel;
 mod placement;
 mod planner;
 mod planning_context;
+mod preparation;
 mod records;
 mod render;
 mod stage_planner;
@@ -58,18 +60,17 @@ pub use check::memory_budget::planned_memory_budgets;
 pub use check::security_notes::pending_security_notes;
 pub use check::{
     CheckKind, CheckVerdict, ConnectionFailure, HostCheck, PackageContent, RequiredConnection,
-    apt_package_check, connection_checks, damaged_block_checks, foreign_thing_problems,
-    group_equal_checks, missing_apt_packages, missing_perl_check, native_code_checks,
-    operator_access_check, problems_with_verdict, required_connections, sudo_password_check,
+    apt_package_check, connection_checks, foreign_thing_problems, group_equal_checks,
+    missing_apt_packages, missing_perl_check, native_code_checks, operator_access_check,
+    problems_with_verdict, sudo_password_check,
 };
 pub use desired::DesiredFile;
 pub use host_releases::{choose_versions, release_change_warnings};
 pub use hosts::current_instances::valid_records;
-pub use hosts::firewall::awaits_admission;
 pub use hosts::paths::{HostPaths, is_hook_path};
 pub use hosts::platform::{host_platform, release_with_python};
 pub use hosts::preflight_fixes::PreflightFix;
-pub use hosts::role_moves::{InterruptedMoves, instances_to_reinitialize, interrupted_moves};
+pub use hosts::role_moves::{InterruptedMoves, interrupted_moves};
 pub use hosts::sudoers::{SudoUsers, sudoers_rule};
 pub use input::plan_options::{PlanOptions, SecurityAction};
 pub use input::roll_options::{RollOptions, roll_option_refusals};
@@ -85,15 +86,19 @@ pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, pl
 pub use packages::extra_files::{AddedPackageRequests, added_package_requests};
 pub use packages::relay_chains::{RelayChain, plan_relay_chains};
 pub use packages::{
-    AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers, apt_packages,
-    missing_packages, package_request, packages_on_hosts, wheels_hash_of_service,
+    AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers, missing_packages,
+    package_request, packages_on_hosts, wheels_hash_of_service,
 };
 pub use placement::Placement;
 pub use planner::{
-    assumed_facts, damaged_file_notes, host_checks, instances_with_lost_data,
-    missing_marker_warnings, plan, plan_of_facts, removal_refusals, rendered_files,
+    assumed_facts, damaged_file_notes, host_checks, missing_marker_warnings, plan, plan_of_facts,
+    removal_refusals, rendered_files,
 };
 pub use planning_context::planned_placement;
+pub use preparation::{
+    PackageSearch, check_before_downloads, check_may_destroy, connections_to_test,
+    instances_to_start_empty, package_search,
+};
 pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
 pub use records::ownership::{owning_cluster, taken_host_refusals};
@@ -105,16 +110,11 @@ pub use records::unfinished_restores::{
 pub use records::unlisted_topics::{recorded_topic_keys, recorded_topics};
 pub use render::certificates::certificate_paths;
 pub use transitions::addresses::lost_voters_problem;
-pub use transitions::finalization::versions_not_finalized;
-pub use transitions::host_replacement::{
-    hosts_being_replaced, replacements_to_start, unknown_host_refusal,
-};
+pub use transitions::host_replacement::{hosts_being_replaced, unknown_host_refusal};
 pub use transitions::migrations::{
     postponed_migration_note, recorded_migration_notes, values_to_discover,
 };
-pub use transitions::packages_in_use::{
-    different_package_warnings, hashes_in_use, hosts_lacking, remove_incomplete_sources,
-};
+pub use transitions::packages_in_use::{different_package_warnings, hosts_lacking};
 pub use transitions::relocation::{
     is_relocated, is_relocation_plan, pending_addresses_note, relocation_refusal,
 };

@@ -549,7 +549,9 @@ pub fn rendered_files(
 ///
 /// # Errors
 /// When a template can't be rendered.
-pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<InstanceId>, PlanError> {
+pub(crate) fn instances_with_lost_data(
+    input: PlanInput<'_>,
+) -> Result<BTreeSet<InstanceId>, PlanError> {
     let placement = planned_placement(input.cluster, input.catalog, input.facts);
     with_render_context(input, &placement, |input, context, _| {
         let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);

@@ -51,7 +51,7 @@ pub enum ConnectionFailure {
 ///
 /// `concerns` selects instances; a connection is included if either of its ends is selected.
 #[must_use]
-pub fn required_connections(
+pub(crate) fn required_connections(
     cluster: &Cluster,
     catalog: &Catalog,
     view: &ClusterView,

@@ -16,7 +16,7 @@ use super::{CheckKind, HostCheck};
 /// Returns a failed check for each marked block of sdtd that lacks its begin or its end mark. For
 /// blocks that only `sdtd check --apply` writes, it is a warning.
 #[must_use]
-pub fn damaged_block_checks(
+pub(crate) fn damaged_block_checks(
     cluster: &Cluster,
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Vec<HostCheck> {

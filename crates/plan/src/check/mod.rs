@@ -36,14 +36,14 @@ pub(crate) mod security_notes;
 pub(crate) mod single_instances;
 mod system;
 
+pub(crate) use connections::required_connections;
 pub use connections::{
     ConnectionFailure, RequiredConnection, connection_checks, missing_perl_check,
-    required_connections,
 };
 pub use distribution_packages::{apt_package_check, missing_apt_packages};
 pub(crate) use job_capacity::job_capacity_checks;
 pub use kind::CheckKind;
-pub use marked_blocks::damaged_block_checks;
+pub(crate) use marked_blocks::damaged_block_checks;
 pub use native_code::{PackageContent, native_code_checks};
 pub use operator_access::operator_access_check;
 pub use system::sudo_password_check;

@@ -111,7 +111,12 @@ pub(crate) fn deployed_firewall(cluster: &Cluster, facts: &Facts) -> Option<Fire
 
 /// Whether sdtd's own firewall on `to` refuses the host `from` until the next deploy.
 #[must_use]
-pub fn awaits_admission(cluster: &Cluster, facts: &Facts, from: &HostName, to: &HostName) -> bool {
+pub(crate) fn awaits_admission(
+    cluster: &Cluster,
+    facts: &Facts,
+    from: &HostName,
+    to: &HostName,
+) -> bool {
     let paths = FirewallPaths::new(cluster, &cluster.hosts[to]);
     let address = cluster.hosts[from].address.as_str();
     facts.get(to).is_some_and(|facts| {

@@ -76,7 +76,7 @@ fn add_missing(known: &mut Vec<ResourceChange>, more: Vec<ResourceChange>) {
 /// Returns the stopped instances that an interrupted run was about to start empty.
 /// Files in their directories don't count as data yet.
 #[must_use]
-pub fn instances_to_reinitialize(
+pub(crate) fn instances_to_reinitialize(
     cluster: &Cluster,
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> BTreeSet<InstanceId> {

@@ -443,7 +443,7 @@ fn undamaged_name(name: &str, facts: &HostFacts) -> String {
 /// Returns the apt packages that can install a service; `None` if it has none, or the inventory
 /// chose another source.
 #[must_use]
-pub fn apt_packages(
+pub(crate) fn apt_packages(
     catalog: &Catalog,
     service: &Service,
     arch: CpuArchitecture,

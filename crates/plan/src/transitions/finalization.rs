@@ -56,7 +56,7 @@ pub(crate) fn finalization_spec<'a>(
 /// members run the version. The other patches of its release line count as finalized too, since
 /// they have the same protocols and formats.
 #[must_use]
-pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, String> {
+pub(crate) fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, String> {
     let mut finalized_versions = BTreeMap::new();
     for (name, service) in &input.cluster.services {
         if finalization_spec(input.catalog, service).is_none()

@@ -107,7 +107,7 @@ fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId>
 /// Returns the instances on replacement hosts whose predecessors had data, and that have none
 /// themselves yet.
 #[must_use]
-pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
+pub(crate) fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     if cluster.replaced.is_empty() {
         return BTreeSet::new();
     }

@@ -27,7 +27,7 @@ use crate::placement::Placement;
 /// Returns the twelve-digit hash prefix of each package of a service that hosts run, and that is
 /// also suitable for the hosts of `request`.
 #[must_use]
-pub fn hashes_in_use(
+pub(crate) fn hashes_in_use(
     input: PlanInput<'_>,
     service: &Service,
     request: &PackageRequest,
@@ -40,7 +40,7 @@ pub fn hashes_in_use(
 
 /// Removes the sources of a request that lack something that another service of the cluster needs.
 /// Returns a description of what they lack; `None` if all are complete.
-pub fn remove_incomplete_sources(
+pub(crate) fn remove_incomplete_sources(
     request: &mut PackageRequest,
     cluster: &Cluster,
 ) -> Option<String> {

@@ -6,7 +6,6 @@
 //! 3. Versions don't change together with members. Finalizing, and going back, need all hosts.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{FeatureRaiseSpec, ServiceDescriptor, VersionSpec};
@@ -26,19 +25,19 @@ use super::kept_versions::kept_version_refusals;
 
 /// Returns a service's rule for raising feature levels, and the level to reach.
 ///
-/// `None` if there is nothing to raise, or if the service is among the `not_finalized`.
+/// `None` if there is nothing to raise, or if the service's version is not finalized.
 #[must_use]
 pub fn feature_raise_after_finalization<'a>(
     input: PlanInput<'a>,
     service: &ServiceName,
-    not_finalized: &BTreeMap<ServiceName, String>,
 ) -> Option<(&'a FeatureRaiseSpec, &'a str)> {
     let wanted = input.cluster.services.get(service)?;
     let raises = finalization_spec(input.catalog, wanted)?.raises.as_ref()?;
     let folder = input.catalog.service_folder(service)?;
     let version = folder.descriptor.version_spec(&wanted.version)?;
     let to = version.values.get(&raises.features)?;
-    (!not_finalized.contains_key(service)).then_some((raises, to.as_str()))
+    let is_finalized = !versions_not_finalized(input).contains_key(service);
+    is_finalized.then_some((raises, to.as_str()))
 }
 
 /// Refuses the changes of versions that break the rules at the top of this file.

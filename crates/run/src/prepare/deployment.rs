@@ -11,8 +11,8 @@ use sdtd_inventory::HostReplacement;
 use sdtd_model::event::RunPhase;
 use sdtd_plan::{
     PackageOffers, Placement, PlanInput, SecurityAction, added_package_requests,
-    different_package_warnings, is_relocated, missing_packages, relocation_refusal,
-    removal_refusals,
+    check_before_downloads, different_package_warnings, is_relocated, missing_packages,
+    relocation_refusal, removal_refusals,
 };
 use sdtd_plan_model::Plan;
 
@@ -29,15 +29,12 @@ use super::data_moves::{add_vote_repairs, plan_moves};
 use super::discovered_values::discover_unrecorded_values;
 use super::dynamic_drift::find_dynamic_drift;
 use super::few_replicas::few_replicas_notes;
-use super::foreign_things::refuse_foreign_things;
 use super::host_replacement::{check_may_replace, forget_replaced_hosts};
 use super::native_code::check_native_code;
 use super::package_search::{FoundPackage, PackagePolicy, find_added_packages, find_packages};
 use super::package_verification::verify_packages;
 use super::planner::RequestPlanner;
-use super::preflight::{
-    check_hosts_before_downloads, require_fallback_packages, require_package_sources,
-};
+use super::preflight::{require_fallback_packages, require_package_sources};
 use super::prepared_plan::{DriftPolicy, PreparedPlan};
 use super::reinitialization::{check_may_reinitialize, mark_instances_to_reinitialize};
 use super::request::{Request, RequestedAction};
@@ -187,10 +184,7 @@ async fn offer_packages(
     let fetches = package_policy == PackagePolicy::Fetch;
 
     if !needed.is_empty() {
-        refuse_foreign_things(input)?;
-        if fetches {
-            check_hosts_before_downloads(input)?;
-        }
+        check_before_downloads(input, fetches)?;
     }
     if fetches {
         require_connections(session, input).await?;

@@ -3,7 +3,7 @@
 use tracing::debug;
 
 use sdtd_model::id::ServiceName;
-use sdtd_plan::{feature_raise_after_finalization, versions_not_finalized};
+use sdtd_plan::feature_raise_after_finalization;
 use sdtd_plan_model::ResourceChange;
 
 use crate::error::RunError;
@@ -21,10 +21,7 @@ pub(super) async fn find_feature_raises(
     prober: &Prober,
     service: &ServiceName,
 ) -> Result<Vec<ResourceChange>, RunError> {
-    let input = planner.input();
-    let Some((raises, to)) =
-        feature_raise_after_finalization(input, service, &versions_not_finalized(input))
-    else {
+    let Some((raises, to)) = feature_raise_after_finalization(planner.input(), service) else {
         return Ok(Vec::new());
     };
     let driver = planner.drivers().get(&raises.action.driver);

@@ -7,14 +7,14 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
 use sdtd_plan::{
-    CheckKind, CheckVerdict, HostCheck, PlanInput, hashes_in_use, hosts_lacking, missing_packages,
-    planned_placement, remove_incomplete_sources,
+    CheckKind, CheckVerdict, HostCheck, PackageSearch, PlanInput, hosts_lacking, missing_packages,
+    package_search, planned_placement,
 };
 
 use crate::error::RunError;
 use crate::session::Session;
 
-use super::package_search::{open_user_packages, request_for_key};
+use super::package_search::open_user_packages;
 
 /// The packages that a missing tool concerns in the same way, and the hosts that wait for them.
 #[derive(Default)]
@@ -47,10 +47,10 @@ pub async fn check_local_tools(
     let mut checks = Vec::new();
     let mut by_tool: BTreeMap<(LocalTool, CheckVerdict), ConcernedPackages> = BTreeMap::new();
     for key in needed {
-        let mut request = request_for_key(input, &key)?;
+        let PackageSearch {
+            request, lacking, ..
+        } = package_search(input, &key).map_err(RunError::Render)?;
         let service = &input.cluster.services[&key.0];
-        request.in_use = hashes_in_use(input, service, &request);
-        let lacking = remove_incomplete_sources(&mut request, input.cluster);
         let Some(obstacle) = session.config.package_cache.find_obstacle(&request) else {
             continue;
         };

@@ -19,7 +19,6 @@ mod discovered_values;
 mod dynamic_drift;
 mod feature_raise;
 mod few_replicas;
-mod foreign_things;
 mod host_replacement;
 mod local_tools;
 mod native_code;
@@ -41,9 +40,8 @@ use tracing::debug;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::{
-    CheckVerdict, InstanceSelection, PlanInput, damaged_block_checks, host_checks, plan_destroy,
-    plan_fixes, plan_job_action, plan_restart, plan_start, plan_stop, plan_sudoers_rules,
-    problems_with_verdict, roll_option_refusals,
+    InstanceSelection, PlanInput, check_may_destroy, host_checks, plan_destroy, plan_fixes,
+    plan_job_action, plan_restart, plan_start, plan_stop, plan_sudoers_rules, roll_option_refusals,
 };
 
 use crate::error::{RunError, refuse_if_any};
@@ -191,10 +189,7 @@ async fn prepare_destruction(
     removal: DataRemoval,
 ) -> Result<PreparedPlan, RunError> {
     let observed = observe_all(session).await?;
-    foreign_things::check_may_destroy(session, &observed)?;
-    let checks = damaged_block_checks(&observed.cluster, &observed.facts);
-    let damaged = problems_with_verdict(&checks, CheckVerdict::Fail);
-    refuse_if_any(damaged)?;
+    check_may_destroy(session.plan_input(&observed))?;
 
     warn_of_removed_hosts(session, &observed);
     let plan = plan_destroy(session.plan_input(&observed), removal);

@@ -16,7 +16,7 @@ use sdtd_packages::{
 };
 use sdtd_plan::{
     AddedPackageRequests, AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers,
-    PlanInput, apt_packages, hashes_in_use, package_request, remove_incomplete_sources,
+    PackageSearch, package_search,
 };
 
 use crate::error::{RunError, fail_if_any};
@@ -211,11 +211,11 @@ pub(super) async fn find_packages(
 
     let mut tasks = JoinSet::new();
     for key in keys {
-        let mut request = request_for_key(session.plan_input(observed), &key)?;
-        let service = &observed.cluster.services[&key.0];
-        request.in_use = hashes_in_use(session.plan_input(observed), service, &request);
-        remove_incomplete_sources(&mut request, &observed.cluster);
-        let apt_packages = apt_packages(&session.config.catalog, service, key.1.arch);
+        let PackageSearch {
+            request,
+            apt_packages,
+            ..
+        } = package_search(session.plan_input(observed), &key).map_err(RunError::Render)?;
 
         let package_cache = Arc::clone(&session.config.package_cache);
         let events = session.events.clone();
@@ -238,15 +238,6 @@ pub(super) async fn find_packages(
     found.sort_by(|a, b| a.0.cmp(&b.0));
     fail_if_any(problems)?;
     Ok(found)
-}
-
-/// Returns the request by which a service's package is searched for.
-pub(super) fn request_for_key(
-    input: PlanInput<'_>,
-    key: &PackageKey,
-) -> Result<PackageRequest, RunError> {
-    let wanted = &input.cluster.services[&key.0];
-    package_request(input.catalog, wanted, key.1.clone()).map_err(RunError::Render)
 }
 
 /// Builds the packages that the inventory adds to services and that hosts lack, and adds the

@@ -2,8 +2,7 @@
 
 use sdtd_model::event::Problem;
 use sdtd_plan::{
-    CheckKind, CheckVerdict, PackageOffers, PlanError, PlanInput, host_checks,
-    missing_apt_packages, problems_with_verdict,
+    CheckVerdict, PackageOffers, PlanError, PlanInput, missing_apt_packages, problems_with_verdict,
 };
 
 use crate::error::RunError;
@@ -56,24 +55,4 @@ pub(super) async fn require_fallback_packages(
         return Ok(());
     }
     Err(RunError::Failed(missing))
-}
-
-/// Fails if a host does not pass the preflight checks.
-///
-/// For a deployed cluster, only the checks of memory and jobs count. Any other obstacle there
-/// may belong to the cluster, and be removed by the plan.
-pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), RunError> {
-    // The plan reports what can't be rendered.
-    let Ok(mut checks) = host_checks(input) else {
-        return Ok(());
-    };
-    if input.facts.values().any(|facts| facts.record.is_some()) {
-        checks.retain(|check| matches!(check.kind, CheckKind::Memory | CheckKind::Jobs));
-    }
-
-    let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);
-    if blocked.is_empty() {
-        return Ok(());
-    }
-    Err(RunError::Failed(blocked))
 }

@@ -11,14 +11,10 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::{
-    PackageOffers, PlanInput, instances_to_reinitialize, instances_with_lost_data,
-    replacements_to_start,
-};
+use sdtd_plan::{PackageOffers, PlanInput, instances_to_start_empty};
 use sdtd_plan_model::InstanceView;
 
 use crate::error::{RunError, refuse_if_any};
-use crate::observed::Observed;
 use crate::verify::Prober;
 
 use super::planner::RequestPlanner;
@@ -29,9 +25,7 @@ type PartitionsByTopic = BTreeMap<String, Vec<i32>>;
 /// How many of the lost tables or files a message names.
 const MAX_LISTED_NAMES: usize = 20;
 
-/// Adds the instances that must start empty to the planner's options: those that an interrupted run
-/// had begun, those that take over from a dead host, and those that lost their data on the restored
-/// host.
+/// Adds the instances that must start empty to the planner's options.
 ///
 /// # Errors
 /// When the restored host is unreachable, or a template can't be rendered.
@@ -39,22 +33,13 @@ pub(super) fn mark_instances_to_reinitialize(
     planner: &mut RequestPlanner<'_>,
     packages: &PackageOffers,
 ) -> Result<(), RunError> {
-    let Observed { cluster, facts, .. } = planner.observed;
-    let interrupted = instances_to_reinitialize(cluster, facts);
-    planner
-        .options
-        .instances_to_reinitialize
-        .extend(interrupted);
-
-    let taken_over = replacements_to_start(cluster, facts);
-    if !taken_over.is_empty() {
-        mark_lost_instances(planner, packages, |id| taken_over.contains(id))?;
-    }
-
-    let RequestedAction::RestoreHost { host, .. } = &planner.request.action else {
-        return Ok(());
+    let restored = match &planner.request.action {
+        RequestedAction::RestoreHost { host, .. } => Some(host),
+        _ => None,
     };
-    if !facts.contains_key(host) {
+    if let Some(host) = restored
+        && !planner.observed.facts.contains_key(host)
+    {
         let cause = format!("{host} is unreachable, so its instances can't be restored");
         let help = format!(
             "give it a new disk with the same name and address, and run the same command again; or \
@@ -64,21 +49,12 @@ pub(super) fn mark_instances_to_reinitialize(
             Problem::new(ErrorCode::ReplacementUnreachable, cause).with_help(help),
         ));
     }
-    mark_lost_instances(planner, packages, |id| &id.host == host)
-}
 
-fn mark_lost_instances(
-    planner: &mut RequestPlanner<'_>,
-    packages: &PackageOffers,
-    is_selected: impl Fn(&InstanceId) -> bool,
-) -> Result<(), RunError> {
     let input = PlanInput {
         packages,
         ..planner.input()
     };
-    let mut lost = instances_with_lost_data(input)?;
-    lost.retain(is_selected);
-    planner.options.instances_to_reinitialize.extend(lost);
+    planner.options.instances_to_reinitialize = instances_to_start_empty(input, restored)?;
     Ok(())
 }
 

@@ -17,8 +17,8 @@ use sdtd_packages::{
     write_bundle,
 };
 use sdtd_plan::{
-    added_package_requests, choose_versions, missing_packages, package_request, planned_placement,
-    release_with_python, remove_incomplete_sources,
+    PlanInput, added_package_requests, choose_versions, missing_packages, package_search,
+    planned_placement, release_with_python,
 };
 use sdtd_run::prepare::fetch_packages;
 
@@ -159,15 +159,15 @@ fn list_contents(
         let added = added_package_requests(cluster, &placement, &facts);
         contents.requests.extend(added.libraries.into_values());
         for (service, _) in missing_packages(cluster, catalog, &placement, &facts) {
-            let wanted = &cluster.services[&service];
             let platform = HostPlatform {
                 arch: *arch,
                 python_version: python_version.to_owned(),
             };
-            let mut request = package_request(catalog, wanted, platform).map_err(|e| {
+            let input = PlanInput::of_facts(cluster, catalog, &facts);
+            let search = package_search(input, &(service.clone(), platform)).map_err(|e| {
                 CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
             })?;
-            remove_incomplete_sources(&mut request, cluster);
+            let request = search.request;
 
             let package = catalog
                 .service_folder(&service)

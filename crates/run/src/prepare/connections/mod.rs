@@ -10,16 +10,14 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use sdtd_facts::Facts;
 use sdtd_host::{ConnectedHosts, InteractiveScript, RemoteHost};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::{
-    CheckVerdict, ConnectionFailure, HostCheck, PlanInput, RequiredConnection, awaits_admission,
-    cluster_view, connection_checks, missing_perl_check, problems_with_verdict, rendered_files,
-    required_connections,
+    CheckVerdict, ConnectionFailure, HostCheck, PlanInput, RequiredConnection, cluster_view,
+    connection_checks, connections_to_test, missing_perl_check, problems_with_verdict,
 };
-use sdtd_plan_model::{ClusterView, InstanceView};
+use sdtd_plan_model::InstanceView;
 
 use crate::error::{RunError, fail_if_any};
 use crate::session::Session;
@@ -60,22 +58,7 @@ pub async fn check_connections(
     input: PlanInput<'_>,
     concerns: impl Fn(&InstanceView) -> bool,
 ) -> Result<Vec<HostCheck>, RunError> {
-    let facts = input.facts;
-    let files = rendered_files(input)?;
-
-    let view = cluster_view(input);
-    let mut connections = required_connections(
-        input.cluster,
-        &session.config.catalog,
-        &view,
-        &files,
-        concerns,
-    );
-    connections.retain(|connection| !has_other_listener(connection, &view, facts));
-    connections.retain(|connection| {
-        !awaits_admission(input.cluster, facts, &connection.from, &connection.to)
-    });
-
+    let connections = connections_to_test(input, concerns)?;
     let tried = test_connections(&session.fleet.hosts(), connections).await;
     let mut checks = connection_checks(input.cluster, &tried.results);
     checks.extend(tried.without_perl.iter().map(missing_perl_check));
@@ -109,22 +92,6 @@ pub(super) async fn require_connections(
     let checks = check_connections(session, input, is_new).await?;
     let problems = problems_with_verdict(&checks, CheckVerdict::Fail);
     fail_if_any(problems)
-}
-
-/// Whether a program that is not the cluster's listens on a connection's target port.
-fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts: &Facts) -> bool {
-    let Some(host) = facts.get(&connection.to) else {
-        return false;
-    };
-    let is_own = |member: &InstanceView| {
-        let has_port = member.ports.values().any(|port| *port == connection.port);
-        member.id.host == connection.to && has_port && host.is_unit_running(&member.unit)
-    };
-    let is_taken = host
-        .listening
-        .iter()
-        .any(|listener| listener.port == connection.port);
-    is_taken && !view.members.iter().any(is_own)
 }
 
 /// Tests all connections concurrently. Those with an inconclusive result are left out.
