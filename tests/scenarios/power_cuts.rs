@@ -1,6 +1,6 @@
 //! A host loses power at a step, or one of sdtd's files is damaged. The next deploy repairs it.
 
-use sdtd_plan::damaged_file_notes;
+use sdtd_plan::status_notes;
 use sdtd_run::observe::observe_reachable;
 use sdtd_testkit::fake_host::{StepFaultKind, UnsyncedFiles};
 
@@ -154,7 +154,7 @@ fn a_change_converges_after_a_power_cut_at_any_step() {
 async fn report_damaged_files(simulator: &Simulator) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
-    let notes = damaged_file_notes(session.plan_input(&observed));
+    let notes = status_notes(session.plan_input(&observed)).damaged;
     notes.into_iter().map(|note| note.cause).collect()
 }
 

@@ -7,6 +7,9 @@
 //! it renders the desired state, runs the checks, compares the desired state with the facts, and
 //! schedules the operations that the difference needs. `docs/design/planning.md` has an example.
 //!
+//! A run enters in this order: an [`Observation`] yields the cluster and its facts; the functions
+//! of `preparation` say what to check and fetch; [`plan`] makes the plan.
+//!
 //! Each part uses only those above it:
 //!
 //! | part | answers |
@@ -29,6 +32,7 @@
 //! | `planner` | what does a whole deploy do? |
 //! | `observation` | what are the hosts asked, and what do their records add to the inventory? |
 //! | `preparation` | what must a run check, test and fetch before it asks for a plan? |
+//! | `status_notes` | what do the facts alone say about the cluster's condition? |
 //!
 //! The plans of `start`, `stop`, `restart`, `maintain` and `destroy` begin in `operations`.
 
@@ -48,6 +52,7 @@ mod preparation;
 mod records;
 mod render;
 mod stage_planner;
+mod status_notes;
 #[cfg(test)]
 mod tests;
 mod transitions;
@@ -91,8 +96,8 @@ pub use packages::{
 };
 pub use placement::Placement;
 pub use planner::{
-    assumed_facts, damaged_file_notes, host_checks, missing_marker_warnings, plan, plan_of_facts,
-    removal_refusals, rendered_files,
+    assumed_facts, host_checks, missing_marker_warnings, plan, plan_of_facts, removal_refusals,
+    rendered_files,
 };
 pub use planning_context::planned_placement;
 pub use preparation::{
@@ -103,27 +108,23 @@ pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
 pub use records::ownership::{owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
-pub use records::removed_services::removed_service_notes;
 pub use records::unfinished_restores::{
     UnfinishedRestore, UnfinishedRestores, find_unfinished_restores,
 };
 pub use records::unlisted_topics::{recorded_topic_keys, recorded_topics};
 pub use render::certificates::certificate_paths;
+pub use status_notes::{StatusNotes, status_notes};
 pub use transitions::addresses::lost_voters_problem;
 pub use transitions::host_replacement::{hosts_being_replaced, unknown_host_refusal};
-pub use transitions::migrations::{
-    postponed_migration_note, recorded_migration_notes, values_to_discover,
-};
+pub use transitions::migrations::{postponed_migration_note, values_to_discover};
 pub use transitions::packages_in_use::{different_package_warnings, hosts_lacking};
-pub use transitions::relocation::{
-    is_relocated, is_relocation_plan, pending_addresses_note, relocation_refusal,
-};
+pub use transitions::relocation::{is_relocated, is_relocation_plan, relocation_refusal};
 pub use transitions::secret_settings::{SecretSetting, secret_settings, secrets_to_mask};
 pub use transitions::security_steps::{
     final_security_state, recorded_security, security_change_refusal,
 };
-pub use transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
-pub use transitions::versions::{feature_raise_after_finalization, recorded_finalization_notes};
+pub use transitions::version_advice::NewerVersion;
+pub use transitions::versions::feature_raise_after_finalization;
 pub use view::client_addresses::client_addresses;
 pub use view::cluster_description::{
     ClusterDescription, HostDescription, RoleMetrics, find_topic_service,

@@ -563,7 +563,7 @@ pub(crate) fn instances_with_lost_data(
 
 /// Returns a note for each reachable host on which files of sdtd are damaged.
 #[must_use]
-pub fn damaged_file_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn damaged_file_notes(input: PlanInput<'_>) -> Vec<Problem> {
     // Only a deploy sets `security.now`. Without a time, each certificate would seem due for
     // renewal.
     let mut cluster = input.cluster.clone();

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use sdtd_facts::{DirFact, FileFact, ListeningPort, UnitState};
 use sdtd_model::event::Problem;
 use sdtd_plan::{
-    CheckVerdict, InstanceSelection, PlanDetail, PlanInput, host_checks, mask_plan, newer_versions,
-    plan_text, recorded_migration_notes, removed_service_notes,
+    CheckVerdict, InstanceSelection, PlanDetail, StatusNotes, host_checks, mask_plan, plan_text,
+    status_notes,
 };
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::RunError;
@@ -108,8 +108,8 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["received"] => return received(simulator),
         ["leaving"] => return describe_leaving(simulator).await,
         ["newer"] => return describe_newer_versions(simulator).await,
-        ["removed"] => return describe_status_notes(simulator, removed_service_notes).await,
-        ["migrations"] => return describe_status_notes(simulator, recorded_migration_notes).await,
+        ["removed"] => return describe_status_notes(simulator, |all| all.removed).await,
+        ["migrations"] => return describe_status_notes(simulator, |all| all.migrations).await,
         ["numbers"] => return numbers(simulator),
         ["topics"] => return topics(simulator),
         ["given"] => return dynamic_config::given(simulator),
@@ -454,11 +454,11 @@ async fn delete_data(simulator: &mut Simulator, command: &str, service: &str) ->
 /// Returns one kind of the notes that `status` prints below its table.
 async fn describe_status_notes(
     simulator: &Simulator,
-    notes_of: fn(PlanInput<'_>) -> Vec<Problem>,
+    notes_of: fn(StatusNotes) -> Vec<Problem>,
 ) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
-    let notes = notes_of(session.plan_input(&observed));
+    let notes = notes_of(status_notes(session.plan_input(&observed)));
     if notes.is_empty() {
         "none".to_owned()
     } else {
@@ -607,7 +607,7 @@ async fn describe_newer_versions(simulator: &mut Simulator) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
     let mut out = String::new();
-    for newer in newer_versions(session.plan_input(&observed)) {
+    for newer in status_notes(session.plan_input(&observed)).newer {
         let _ = writeln!(out, "{newer}");
     }
     out

@@ -336,7 +336,7 @@ pub(crate) fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName,
 /// Returns a note for each service that hosts have although the inventory does not, or whose data
 /// they keep.
 #[must_use]
-pub fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut notes = Vec::new();
     for service in find_removed_services(input) {
         if !service.is_installed() {

@@ -574,7 +574,7 @@ pub fn postponed_migration_note(input: PlanInput<'_>) -> Option<Problem> {
 
 /// Describes the unfinished migrations in the hosts' records, whatever the inventory wants.
 #[must_use]
-pub fn recorded_migration_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn recorded_migration_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let services = input.cluster.services.values();
     services
         .flat_map(|service| recorded_notes_of_service(input, service))

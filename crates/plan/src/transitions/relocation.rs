@@ -126,7 +126,7 @@ fn has_ip_address(input: PlanInput<'_>, host: &Host, address: &str) -> bool {
 /// Returns a note that a deploy must give the services new addresses; `None` if they are up to
 /// date.
 #[must_use]
-pub fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
+pub(crate) fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
     let cause = "hosts have new addresses, which the services do not know yet";
     let note = Problem::new(ErrorCode::ServiceUnreachable, cause)
         .with_help("run `sdtd deploy`; all data are kept");

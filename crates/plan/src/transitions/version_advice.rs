@@ -42,7 +42,7 @@ impl fmt::Display for NewerVersion {
 
 /// Warns of each version that has reached its end of life, and of each patch that is not tested.
 #[must_use]
-pub fn support_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn support_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let services = &input.cluster.services;
     let mut warnings = Vec::new();
     for (name, folder) in input.catalog.folders_of(services.keys()) {
@@ -72,7 +72,7 @@ pub fn support_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 /// Left out are packages without processes, whose versions depend on the services that use them,
 /// and services in the middle of an upgrade or a migration.
 #[must_use]
-pub fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
+pub(crate) fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
     let services = &input.cluster.services;
     let mut newer = Vec::new();
     for (name, folder) in input.catalog.folders_of(services.keys()) {

@@ -237,7 +237,7 @@ pub(crate) fn finalization_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
 /// Describes the upgrades that are not finalized according to the hosts' records, whatever the
 /// inventory wants.
 #[must_use]
-pub fn recorded_finalization_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn recorded_finalization_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
     for (name, service) in &input.cluster.services {
         let known = recorded_versions(input, name);

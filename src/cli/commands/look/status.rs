@@ -19,9 +19,8 @@ use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version, join_first};
 use sdtd_monitor::{Alert, AlertKind, examine_boards};
 use sdtd_plan::{
-    NewerVersion, damaged_file_notes, find_unfinished_restores, newer_versions, owning_cluster,
-    pending_addresses_note, recorded_finalization_notes, recorded_migration_notes,
-    removed_service_notes, support_warnings, taken_host_refusals,
+    NewerVersion, StatusNotes, find_unfinished_restores, owning_cluster, status_notes,
+    taken_host_refusals,
 };
 use sdtd_plan_model::InstanceView;
 use sdtd_run::exec::is_error_line;
@@ -231,9 +230,17 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
 
     let leaving = observed.removed_host_notes(&run.session.planned_placement(&observed));
     let input = run.session.plan_input(&observed);
-    let mut unfinished = recorded_finalization_notes(input);
-    unfinished.extend(recorded_migration_notes(input));
-    if let Some(note) = pending_addresses_note(input) {
+    let StatusNotes {
+        upgrades,
+        migrations,
+        pending_addresses,
+        removed,
+        damaged,
+        unsupported,
+        newer,
+    } = status_notes(input);
+    let mut unfinished = [upgrades, migrations].concat();
+    if let Some(note) = pending_addresses {
         unfinished.push(note);
         // The refused clients are the instances themselves: their certificates have old addresses.
         security.retain(|note| note.code != Some(ErrorCode::ClientRefused));
@@ -244,10 +251,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             .iter()
             .map(|(store, restore)| restore.to_note(store)),
     );
-    let removed = removed_service_notes(input);
 
     let taken = taken_host_refusals(&observed.cluster, &observed.facts);
-    let damaged = damaged_file_notes(input);
     let groups = find_groups_beyond_end(run, &observed, &boards).await;
 
     let healthy = restores.is_empty()
@@ -290,8 +295,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             jobs,
             connectors,
             security,
-            versions: support_warnings(input),
-            newer: newer_versions(input),
+            versions: unsupported,
+            newer,
             unreachable,
             refused: [refused, taken].concat(),
             leaving: leaving.into_iter().map(|note| note.cause).collect(),
@@ -330,15 +335,12 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             removed,
             unfinished,
             security,
-            support_warnings(input),
+            unsupported,
         ];
         for note in notes.iter().flatten() {
             out.write_note(note).map_err(output_error)?;
         }
-        let newer: Vec<String> = newer_versions(input)
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let newer: Vec<String> = newer.iter().map(ToString::to_string).collect();
         // Upgrade hints would distract from the faults, and an upgrade needs a healthy cluster.
         if healthy {
             out.write_lines(&newer).map_err(output_error)?;
