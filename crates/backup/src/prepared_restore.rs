@@ -6,7 +6,7 @@ use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::event::{Outcome, Problem, RunPhase};
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_run::verify::Prober;
 use sdtd_run::{RunError, Session};
@@ -16,6 +16,7 @@ use crate::data_summary::{RecordCounts, describe_counts};
 use crate::dump_file::StoreFiles;
 use crate::manifest::{DumpContent, Manifest, StoreDump};
 use crate::store::{Store, StoreAccess, emit_step, select_stores, unless_interrupted};
+use crate::store_results::StageFailure;
 
 /// A backup whose checksums are verified, and whose selected stores are in the inventory.
 pub struct PreparedRestore {
@@ -76,7 +77,7 @@ impl PreparedRestore {
             store.ensure_deployed().map_err(RunError::refused)?;
         }
 
-        session.events.emit_phase("checksums");
+        session.events.emit_phase(RunPhase::Checksums);
         for dump in &restore.manifest.stores {
             let files = restore.files_of(dump);
             for file in dump.files() {
@@ -139,7 +140,7 @@ impl PreparedRestore {
     /// # Errors
     /// When the run is interrupted.
     pub async fn rehearse(&self) -> Result<Vec<(ServiceName, Problem)>, RunError> {
-        self.session.events.emit_phase("rehearsal");
+        self.session.events.emit_phase(RunPhase::Rehearsal);
         let mut problems = Vec::new();
         for dump in &self.manifest.stores {
             let store = self.open_store(dump)?;
@@ -155,7 +156,8 @@ impl PreparedRestore {
             }
             let staged = self.stage(&store, dump).await;
             self.discard_staged(&store).await;
-            problems.extend(staged?.err().map(|problem| (dump.service.clone(), problem)));
+            let problem = staged?.err().map(StageFailure::into_problem);
+            problems.extend(problem.map(|problem| (dump.service.clone(), problem)));
         }
         Ok(problems)
     }
@@ -165,7 +167,7 @@ impl PreparedRestore {
         &self,
         store: &Store<'_>,
         dump: &StoreDump,
-    ) -> Result<Result<(), Problem>, RunError> {
+    ) -> Result<Result<(), StageFailure>, RunError> {
         let files = self.files_of(dump);
         let staged =
             unless_interrupted(&self.session, async { Ok(store.stage(&files, dump).await) })

@@ -17,7 +17,7 @@ use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_catalog::hook_environment;
 use sdtd_host::lock::ClusterLock;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Outcome, Problem, describe_problems};
+use sdtd_model::event::{Outcome, Problem, RunPhase, describe_problems};
 use sdtd_model::format::shell::quote;
 use sdtd_plan::{HostPaths, UnfinishedRestore, UnfinishedRestores};
 use sdtd_run::RunError;
@@ -30,7 +30,7 @@ use crate::prepared_restore::PreparedRestore;
 use crate::script_stream::ScriptStream;
 use crate::store::{Store, StoreAccess, emit_step, interruption, unless_interrupted};
 use crate::store_clients::StoreClients;
-use crate::store_results::ReplaceFailure;
+use crate::store_results::{ReplaceFailure, StageFailure};
 
 /// The options of a restore, and the state that earlier restores have left.
 pub struct RestoreOptions<'a> {
@@ -211,8 +211,8 @@ impl<'a> RestoreRun<'a> {
 
     async fn stage_dumps(&mut self) -> Result<(), RunError> {
         let restore = self.restore;
-        restore.session.events.emit_phase("rehearsal");
-        let mut problems = Vec::new();
+        restore.session.events.emit_phase(RunPhase::Rehearsal);
+        let mut failures = Vec::new();
         for dump in &restore.manifest.stores {
             let store = restore.open_store(dump)?;
             let is_needed = match store.restore_method() {
@@ -230,7 +230,7 @@ impl<'a> RestoreRun<'a> {
             }
 
             self.staged.push(dump);
-            problems.extend(restore.stage(&store, dump).await?.err());
+            failures.extend(restore.stage(&store, dump).await?.err());
             // The real load needs the disk space of the trial copy.
             if store.restore_method() == RestoreMethod::Rehearsal {
                 restore.discard_staged(&store).await;
@@ -238,14 +238,14 @@ impl<'a> RestoreRun<'a> {
             }
         }
 
-        let Some(last) = problems.last_mut() else {
+        let Some(last) = failures.pop() else {
             return Ok(());
         };
-        last.help = Some(match last.help.take() {
-            Some(help) if help.contains("`--only`") => help,
-            Some(help) => format!("{help}; `--only` restores the other stores"),
-            None => "`--only` restores the other stores".to_owned(),
-        });
+        let mut problems: Vec<_> = failures
+            .into_iter()
+            .map(StageFailure::into_problem)
+            .collect();
+        problems.push(last.into_problem_with_alternative());
         Err(RunError::Failed(problems))
     }
 
@@ -292,7 +292,7 @@ impl<'a> RestoreRun<'a> {
         let only = dumps.iter().map(|dump| dump.service.clone()).collect();
         let folder = BackupFolder::on_this_machine(self.options.folder_for_saved_data);
 
-        session.events.emit_phase("save");
+        session.events.emit_phase(RunPhase::Save);
         let mut draft = BackupDraft::begin(session, &folder, only).await?;
         let mut filled = draft.dump_stores(stores).await;
         // A table that the backup lacks is often still unreadable. That must not block the restore.
@@ -325,7 +325,7 @@ impl<'a> RestoreRun<'a> {
     async fn replace_stores(&mut self) -> Result<(), RestoreError> {
         let restore = self.restore;
         let session = &restore.session;
-        session.events.emit_phase("restore");
+        session.events.emit_phase(RunPhase::Restore);
         let mut all_problems = Vec::new();
 
         for (index, dump) in restore.manifest.stores.iter().enumerate() {

@@ -40,10 +40,10 @@ pub enum EventKind {
         /// The version of sdtd that performs the run.
         version: String,
     },
-    /// A phase of the run begins: `facts`, `packages`, `plan`, `apply`, `verify`, `bundle`.
+    /// A phase of the run begins.
     Phase {
-        /// The phase's name.
-        name: String,
+        /// The phase that begins.
+        name: RunPhase,
     },
     /// A host's facts were collected.
     HostFacts {
@@ -234,6 +234,61 @@ impl Outcome {
     }
 }
 
+/// A phase of a run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RunPhase {
+    /// The hosts are observed.
+    Facts,
+    /// Packages are fetched or built.
+    Packages,
+    /// A bundle of packages is written.
+    Bundle,
+    /// The plan is made.
+    Plan,
+    /// Drivers plan the data moves, as a part of planning.
+    Moves,
+    /// The plan is executed.
+    Apply,
+    /// Probes verify the cluster.
+    Verify,
+    /// The stores are dumped.
+    Backup,
+    /// A backup's files are compared with its manifest.
+    Checksums,
+    /// Dumps are loaded beside the live data.
+    Rehearsal,
+    /// The data that a restore overwrites are saved.
+    Save,
+    /// The stores' data are replaced.
+    Restore,
+    /// A phase that is repeated for each host or drill, with a title such as `maintain pi1`.
+    #[serde(untagged)]
+    Titled(String),
+}
+
+impl RunPhase {
+    /// Returns the phase's name, as events have it in JSON.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Facts => "facts",
+            Self::Packages => "packages",
+            Self::Bundle => "bundle",
+            Self::Plan => "plan",
+            Self::Moves => "moves",
+            Self::Apply => "apply",
+            Self::Verify => "verify",
+            Self::Backup => "backup",
+            Self::Checksums => "checksums",
+            Self::Rehearsal => "rehearsal",
+            Self::Save => "save",
+            Self::Restore => "restore",
+            Self::Titled(title) => title,
+        }
+    }
+}
+
 /// A problem for the user: its code, the cause, log lines, and what to do next.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
@@ -247,6 +302,10 @@ pub struct Problem {
     /// Advice on what the user can do about the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
+    /// The services whose entries in the inventory a refusal objects to. It serves decisions within
+    /// a run, and is neither shown nor logged.
+    #[serde(skip)]
+    pub services: Vec<ServiceName>,
 }
 
 impl Problem {
@@ -258,7 +317,15 @@ impl Problem {
             cause: cause.into(),
             log: Vec::new(),
             help: None,
+            services: Vec::new(),
         }
+    }
+
+    /// Adds a service to those that the problem is about.
+    #[must_use]
+    pub fn about(mut self, service: &ServiceName) -> Self {
+        self.services.push(service.clone());
+        self
     }
 
     /// Sets the help text, which says what to do next.

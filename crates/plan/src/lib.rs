@@ -7,6 +7,9 @@
 //! it renders the desired state, runs the checks, compares the desired state with the facts, and
 //! schedules the operations that the difference needs. `docs/design/planning.md` has an example.
 //!
+//! A run enters in this order: an [`Observation`] yields the cluster and its facts; the functions
+//! of `preparation` say what to check and fetch; [`plan`] makes the plan.
+//!
 //! Each part uses only those above it:
 //!
 //! | part | answers |
@@ -27,6 +30,9 @@
 //! | `operations` | what is done on hosts, in which order, and behind which gates? |
 //! | `stage_planner` | what does one stage of a deploy do? |
 //! | `planner` | what does a whole deploy do? |
+//! | `observation` | what are the hosts asked, and what do their records add to the inventory? |
+//! | `preparation` | what must a run check, test and fetch before it asks for a plan? |
+//! | `status_notes` | what do the facts alone say about the cluster's condition? |
 //!
 //! The plans of `start`, `stop`, `restart`, `maintain` and `destroy` begin in `operations`.
 
@@ -35,15 +41,18 @@ mod desired;
 mod host_releases;
 mod hosts;
 mod input;
+mod observation;
 mod operations;
 mod packages;
 mod parallel;
 mod placement;
 mod planner;
 mod planning_context;
+mod preparation;
 mod records;
 mod render;
 mod stage_planner;
+mod status_notes;
 #[cfg(test)]
 mod tests;
 mod transitions;
@@ -55,25 +64,23 @@ pub use check::free_space::free_bytes;
 pub use check::memory_budget::planned_memory_budgets;
 pub use check::security_notes::pending_security_notes;
 pub use check::{
-    CheckVerdict, ConnectionFailure, HostCheck, JOBS_CHECK, PackageContent, RequiredConnection,
-    SUDO_CHECK, apt_package_check, connection_checks, damaged_block_checks, foreign_thing_problems,
-    group_equal_checks, missing_apt_packages, missing_perl_check, native_code_checks,
-    operator_access_check, problems_with_verdict, required_connections, sudo_password_check,
+    CheckKind, CheckVerdict, ConnectionFailure, HostCheck, PackageContent, RequiredConnection,
+    apt_package_check, connection_checks, foreign_thing_problems, group_equal_checks,
+    missing_apt_packages, missing_perl_check, native_code_checks, operator_access_check,
+    problems_with_verdict, sudo_password_check,
 };
 pub use desired::DesiredFile;
-pub use desired::damage::has_damaged_record;
 pub use host_releases::{choose_versions, release_change_warnings};
 pub use hosts::current_instances::valid_records;
-pub use hosts::firewall::awaits_admission;
 pub use hosts::paths::{HostPaths, is_hook_path};
 pub use hosts::platform::{host_platform, release_with_python};
 pub use hosts::preflight_fixes::PreflightFix;
-pub use hosts::renamed::{apply_new_names, find_renamed_hosts};
-pub use hosts::role_moves::{InterruptedMoves, instances_to_reinitialize, interrupted_moves};
+pub use hosts::role_moves::{InterruptedMoves, interrupted_moves};
 pub use hosts::sudoers::{SudoUsers, sudoers_rule};
 pub use input::plan_options::{PlanOptions, SecurityAction};
 pub use input::roll_options::{RollOptions, roll_option_refusals};
 pub use input::{PlanError, PlanInput};
+pub use observation::{HostQuery, Observation};
 pub use operations::destroy::{DataRemoval, plan_destroy};
 pub use operations::dynamic_config_questions::dynamic_config_questions;
 pub use operations::facts_requests::facts_requests;
@@ -84,47 +91,40 @@ pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, pl
 pub use packages::extra_files::{AddedPackageRequests, added_package_requests};
 pub use packages::relay_chains::{RelayChain, plan_relay_chains};
 pub use packages::{
-    AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers, apt_packages,
-    missing_packages, package_request, packages_on_hosts, wheels_hash_of_service,
+    AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers, missing_packages,
+    package_request, packages_on_hosts, wheels_hash_of_service,
 };
 pub use placement::Placement;
 pub use planner::{
-    assumed_facts, damaged_file_notes, host_checks, instances_with_lost_data,
-    missing_marker_warnings, plan, plan_of_facts, removal_refusals, rendered_files,
+    assumed_facts, host_checks, missing_marker_warnings, plan, plan_of_facts, removal_refusals,
+    rendered_files,
 };
 pub use planning_context::planned_placement;
-pub use records::damaged_files::rebuild_damaged_records;
+pub use preparation::{
+    PackageSearch, check_before_downloads, check_may_destroy, connections_to_test,
+    instances_to_start_empty, package_search,
+};
 pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
-pub use records::obsolete_files::unqueried_config_files;
-pub use records::ownership::{derive_missing_ledgers, owning_cluster, taken_host_refusals};
+pub use records::ownership::{owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
-pub use records::removed_services::{removal_facts_requests, removed_service_notes};
 pub use records::unfinished_restores::{
     UnfinishedRestore, UnfinishedRestores, find_unfinished_restores,
 };
 pub use records::unlisted_topics::{recorded_topic_keys, recorded_topics};
 pub use render::certificates::certificate_paths;
+pub use status_notes::{StatusNotes, status_notes};
 pub use transitions::addresses::lost_voters_problem;
-pub use transitions::finalization::versions_not_finalized;
-pub use transitions::host_replacement::{
-    add_recorded_replacements, hosts_being_replaced, replacements_to_start, unknown_host_refusal,
-};
-pub use transitions::migrations::{
-    clusters_to_ask_about, postponed_migration_note, recorded_migration_notes, values_to_discover,
-};
-pub use transitions::packages_in_use::{
-    different_package_warnings, hashes_in_use, hosts_lacking, remove_incomplete_sources,
-};
-pub use transitions::relocation::{
-    earlier_names, is_relocated, pending_addresses_note, relocation_refusal, relocation_warning,
-};
+pub use transitions::host_replacement::{hosts_being_replaced, unknown_host_refusal};
+pub use transitions::migrations::{postponed_migration_note, values_to_discover};
+pub use transitions::packages_in_use::{different_package_warnings, hosts_lacking};
+pub use transitions::relocation::{is_relocated, is_relocation_plan, relocation_refusal};
 pub use transitions::secret_settings::{SecretSetting, secret_settings, secrets_to_mask};
 pub use transitions::security_steps::{
     final_security_state, recorded_security, security_change_refusal,
 };
-pub use transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
-pub use transitions::versions::{feature_raise_after_finalization, recorded_finalization_notes};
+pub use transitions::version_advice::NewerVersion;
+pub use transitions::versions::feature_raise_after_finalization;
 pub use view::client_addresses::client_addresses;
 pub use view::cluster_description::{
     ClusterDescription, HostDescription, RoleMetrics, find_topic_service,

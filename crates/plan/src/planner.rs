@@ -86,10 +86,10 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     // that explanation to its refusals.
     if let Err(PlanError::Refused(problems)) = &mut result {
         for name in removed_services::returning_services(input) {
-            let is_about_service = |problem: &Problem| {
-                problem.code != ErrorCode::InvalidArgument && problem.cause.contains(name.as_str())
-            };
-            if problems.iter().any(is_about_service) {
+            if problems
+                .iter()
+                .any(|problem| problem.services.contains(name))
+            {
                 problems.push(removed_services::kept_data_conflict(name));
             }
         }
@@ -461,10 +461,11 @@ fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Proble
         && input.cluster.security.previous.is_some()
         && input.options.instances_to_reinitialize.is_empty()
     {
-        refused.push(security_change_refusal(
+        let refusal = security_change_refusal(
             &format!("the members of {role} change too"),
             "write `security:` as it was, finish the other change with `sdtd deploy`, and change security afterwards",
-        ));
+        );
+        refused.push(refusal.about(&role.service));
     }
     if let Some(transition) = input.transition {
         refused.extend(migrations::resize_refusal_during_migration(
@@ -547,7 +548,9 @@ pub fn rendered_files(
 ///
 /// # Errors
 /// When a template can't be rendered.
-pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<InstanceId>, PlanError> {
+pub(crate) fn instances_with_lost_data(
+    input: PlanInput<'_>,
+) -> Result<BTreeSet<InstanceId>, PlanError> {
     let placement = planned_placement(input.cluster, input.catalog, input.facts);
     with_render_context(input, &placement, |input, context, _| {
         let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
@@ -559,7 +562,7 @@ pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<Instanc
 
 /// Returns a note for each reachable host on which files of sdtd are damaged.
 #[must_use]
-pub fn damaged_file_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn damaged_file_notes(input: PlanInput<'_>) -> Vec<Problem> {
     // Only a deploy sets `security.now`. Without a time, each certificate would seem due for
     // renewal.
     let mut cluster = input.cluster.clone();

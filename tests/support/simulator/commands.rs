@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use sdtd_facts::{DirFact, FileFact, ListeningPort};
+use sdtd_facts::{DirFact, FileFact, ListeningPort, UnitState};
 use sdtd_model::event::Problem;
 use sdtd_plan::{
-    CheckVerdict, InstanceSelection, PlanDetail, PlanInput, host_checks, mask_plan, newer_versions,
-    plan_text, recorded_migration_notes, removed_service_notes,
+    CheckVerdict, InstanceSelection, PlanDetail, StatusNotes, host_checks, mask_plan, plan_text,
+    status_notes,
 };
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::RunError;
@@ -108,8 +108,8 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["received"] => return received(simulator),
         ["leaving"] => return describe_leaving(simulator).await,
         ["newer"] => return describe_newer_versions(simulator).await,
-        ["removed"] => return describe_status_notes(simulator, removed_service_notes).await,
-        ["migrations"] => return describe_status_notes(simulator, recorded_migration_notes).await,
+        ["removed"] => return describe_status_notes(simulator, |all| all.removed).await,
+        ["migrations"] => return describe_status_notes(simulator, |all| all.migrations).await,
         ["numbers"] => return numbers(simulator),
         ["topics"] => return topics(simulator),
         ["given"] => return dynamic_config::given(simulator),
@@ -177,7 +177,7 @@ fn run_host_state_command(simulator: &mut Simulator, words: &[&str], given: &str
         }),
         ["stopping", unit, host] => simulator.edit_host(host, |state| {
             let unit = state.units.get_mut(unit).unwrap();
-            (unit.active, unit.state) = (false, "deactivating".to_owned());
+            (unit.active, unit.state) = (false, UnitState::Deactivating);
         }),
         ["edit", host, path] => write_file(simulator, host, path, given),
         ["folder", host, path] => simulator.edit_host(host, |state| make_folder(state, path)),
@@ -406,7 +406,7 @@ async fn check(simulator: &mut Simulator) -> String {
         let _ = writeln!(
             out,
             "{:?} {}: {}: {}\n  help: {help}",
-            check.verdict, check.what, check.host, check.found
+            check.verdict, check.kind, check.host, check.found
         );
     }
     format!("{out}{passed} passed")
@@ -453,11 +453,11 @@ async fn delete_data(simulator: &mut Simulator, command: &str, service: &str) ->
 /// Returns one kind of the notes that `status` prints below its table.
 async fn describe_status_notes(
     simulator: &Simulator,
-    notes_of: fn(PlanInput<'_>) -> Vec<Problem>,
+    notes_of: fn(StatusNotes) -> Vec<Problem>,
 ) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
-    let notes = notes_of(session.plan_input(&observed));
+    let notes = notes_of(status_notes(session.plan_input(&observed)));
     if notes.is_empty() {
         "none".to_owned()
     } else {
@@ -606,7 +606,7 @@ async fn describe_newer_versions(simulator: &mut Simulator) -> String {
     let (session, _collected) = simulator.create_session();
     let observed = observe_reachable(&session).await;
     let mut out = String::new();
-    for newer in newer_versions(session.plan_input(&observed)) {
+    for newer in status_notes(session.plan_input(&observed)).newer {
         let _ = writeln!(out, "{newer}");
     }
     out

@@ -11,12 +11,12 @@ use sdtd_plan_model::{UnpairedBlockMark, read_marked_block};
 use crate::hosts::paths::HostPaths;
 use crate::hosts::preflight_fixes::PreflightFix;
 
-use super::HostCheck;
+use super::{CheckKind, HostCheck};
 
 /// Returns a failed check for each marked block of sdtd that lacks its begin or its end mark. For
 /// blocks that only `sdtd check --apply` writes, it is a warning.
 #[must_use]
-pub fn damaged_block_checks(
+pub(crate) fn damaged_block_checks(
     cluster: &Cluster,
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Vec<HostCheck> {
@@ -68,7 +68,7 @@ fn damaged_block_check(host: &Host, path: &str, unpaired: &UnpairedBlockMark) ->
         ..
     } = unpaired;
     let found = format!("{path}: line {line} is `{mark}`, but the line `{missing}` is missing");
-    HostCheck::pass("marked lines", &host.name, found)
+    HostCheck::pass(CheckKind::MarkedLines, &host.name, found)
 }
 
 fn help_for_damaged_block(unpaired: &UnpairedBlockMark) -> String {

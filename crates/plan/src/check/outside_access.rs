@@ -10,8 +10,8 @@ use sdtd_plan_model::InstanceView;
 
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
 use super::exposure::describe_access;
+use super::{CheckKind, HostCheck};
 
 /// The maximum number of addresses that are listed in one line.
 const MAX_LISTED_ADDRESSES: usize = 3;
@@ -55,7 +55,7 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 let help = "allow only addresses that you trust (in the firewall of the router or host), or use a VPN instead of `outside`";
                 let hosts: BTreeSet<&HostName> = open.iter().map(|m| &m.id.host).collect();
                 for host in hosts {
-                    let check = HostCheck::pass("outside", host, found.clone());
+                    let check = HostCheck::pass(CheckKind::OutsideAccess, host, found.clone());
                     checks.push(check.warn(ErrorCode::OutsideAccess, help));
                 }
             }
@@ -67,7 +67,8 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 );
                 let help = "give all hosts of the service an `outside` address, or none";
                 checks.push(
-                    HostCheck::pass("outside", host, found).warn(ErrorCode::OutsideAccess, help),
+                    HostCheck::pass(CheckKind::OutsideAccess, host, found)
+                        .warn(ErrorCode::OutsideAccess, help),
                 );
             }
         }

@@ -1,6 +1,6 @@
 //! Checks that a host has free ports and enough memory for the instances that are placed on it.
 
-use sdtd_facts::{HostFacts, ListeningPort};
+use sdtd_facts::{HostFacts, ListeningPort, UnitState};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
@@ -8,8 +8,8 @@ use sdtd_model::id::HostName;
 use crate::desired::DesiredInstance;
 use crate::render::context::RenderContext;
 
-use super::HostCheck;
 use super::memory_budget::memory_budget;
+use super::{CheckKind, HostCheck};
 
 /// Checks the ports of a host's stopped instances. A host without instances gets no check.
 pub(super) fn port_checks(
@@ -30,7 +30,7 @@ pub(super) fn port_checks(
 
     let has_instances = context.placement.instances_on(&host.name).next().is_some();
     if taken.is_empty() && has_instances {
-        return vec![HostCheck::pass("ports", &host.name, "free")];
+        return vec![HostCheck::pass(CheckKind::Ports, &host.name, "free")];
     }
     taken
 }
@@ -39,7 +39,7 @@ pub(super) fn port_checks(
 /// restart.
 fn may_hold_ports(facts: &HostFacts, unit: &str) -> bool {
     let unit = facts.units.get(unit);
-    unit.is_some_and(|unit| unit.active || unit.state == "deactivating")
+    unit.is_some_and(|unit| unit.active || unit.state == UnitState::Deactivating)
 }
 
 /// Returns a failed check for each port of an instance on which another program listens.
@@ -77,7 +77,9 @@ fn taken_port_checks(
             "stop that program, or give {service} another port: \
              `services: {{ {service}: {{ ports: {{ {name}: … }} }} }}`"
         );
-        checks.push(HostCheck::pass("ports", &host.name, found).fail(ErrorCode::PortTaken, help));
+        checks.push(
+            HostCheck::pass(CheckKind::Ports, &host.name, found).fail(ErrorCode::PortTaken, help),
+        );
     }
     checks
 }
@@ -127,7 +129,7 @@ pub(super) fn memory_check(
     let found =
         format!("its instances need {least}{sum}M, and {room}M of its {total}M may be used{list}");
 
-    let check = HostCheck::pass("memory", host, found);
+    let check = HostCheck::pass(CheckKind::Memory, host, found);
     if sum > room {
         return check.fail(
             ErrorCode::MemoryTooSmall,

@@ -9,7 +9,7 @@ use super::DesiredInstance;
 
 /// Whether a host has a record that can't be parsed.
 #[must_use]
-pub fn has_damaged_record(facts: &HostFacts) -> bool {
+pub(crate) fn has_damaged_record(facts: &HostFacts) -> bool {
     let mut damaged = facts.damaged_files.iter();
     damaged.any(|path| path.ends_with(RECORD_SUFFIX))
 }

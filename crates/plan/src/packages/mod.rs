@@ -335,8 +335,7 @@ pub(crate) fn package_for_host(
     let has_own_tree = linked_tree.is_some_and(|tree| {
         is_intact(facts, tree) && is_package_of_version(tree, service, &wanted.version)
     });
-    let nothing_else =
-        allowed_sources(package, wanted).all(|source| source.kind_name() == "distribution");
+    let nothing_else = allowed_sources(package, wanted).all(|source| source.is_distribution());
     let offered = match offer {
         Some(PackageOffer::Distribution(apt)) if !has_own_tree => Some(apt.clone()),
         _ => apt_packages.filter(|_| nothing_else && wanted.package.is_none()),
@@ -402,7 +401,7 @@ pub(crate) fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
     let package = folder.and_then(|folder| folder.descriptor.package.as_ref());
     service.package.is_none()
         && package.is_some_and(|package| {
-            allowed_sources(package, service).any(|source| source.kind_name() == "wheels")
+            allowed_sources(package, service).any(|source| source.is_wheels())
         })
 }
 
@@ -444,7 +443,7 @@ fn undamaged_name(name: &str, facts: &HostFacts) -> String {
 /// Returns the apt packages that can install a service; `None` if it has none, or the inventory
 /// chose another source.
 #[must_use]
-pub fn apt_packages(
+pub(crate) fn apt_packages(
     catalog: &Catalog,
     service: &Service,
     arch: CpuArchitecture,
@@ -574,6 +573,7 @@ pub fn package_request(
         line: 1,
         cause,
         source_line: None,
+        descriptor_key: Some("package.sources"),
     };
 
     let folder = catalog
@@ -637,6 +637,7 @@ pub fn package_request(
                     line: error.line,
                     cause: format!("{}; `sdtd lock-requirements` writes such a file", error.why),
                     source_line: None,
+                    descriptor_key: None,
                 })?;
                 let into = text(into)?;
                 artifact::PackageSource::Maven { lock, into }

@@ -302,7 +302,7 @@ fn parent_of(path: &str) -> &str {
 /// The request covers their units, since the packages of any unit that is not requested count as
 /// another cluster's, and the data directories of apps.
 #[must_use]
-pub fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
+pub(crate) fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
     let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
     let services = find_removed_services(input);
     for service in services.iter().filter(|service| service.is_installed()) {
@@ -331,7 +331,7 @@ pub fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsR
 /// Returns a note for each service that hosts have although the inventory does not, or whose data
 /// they keep.
 #[must_use]
-pub fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut notes = Vec::new();
     for service in find_removed_services(input) {
         if !service.is_installed() {

@@ -27,7 +27,7 @@ use crate::placement::Placement;
 /// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is
 /// back as a new machine. A host counts as new if the inventory lists it again, it responds, and it
 /// has no instance that its replacement runs.
-pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
+pub(crate) fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
     for (host, by) in recorded_replacements(facts) {
         let successor = HostReplacement {
             by: by.clone(),
@@ -107,7 +107,7 @@ fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId>
 /// Returns the instances on replacement hosts whose predecessors had data, and that have none
 /// themselves yet.
 #[must_use]
-pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
+pub(crate) fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     if cluster.replaced.is_empty() {
         return BTreeSet::new();
     }

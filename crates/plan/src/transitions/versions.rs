@@ -6,7 +6,6 @@
 //! 3. Versions don't change together with members. Finalizing, and going back, need all hosts.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{DriverAction, ServiceDescriptor, VersionSpec};
@@ -26,19 +25,19 @@ use super::kept_versions::kept_version_refusals;
 
 /// Returns the driver action that raises a service's feature levels, and the levels to reach.
 ///
-/// `None` if there is nothing to raise, or if the service is among the `not_finalized`.
+/// `None` if there is nothing to raise, or if the service's version is not finalized.
 #[must_use]
 pub fn feature_raise_after_finalization<'a>(
     input: PlanInput<'a>,
     service: &ServiceName,
-    not_finalized: &BTreeMap<ServiceName, String>,
 ) -> Option<(&'a DriverAction, &'a str)> {
     let wanted = input.cluster.services.get(service)?;
     let raises = finalization_spec(input.catalog, wanted)?.raises.as_ref()?;
     let folder = input.catalog.service_folder(service)?;
     let version = folder.descriptor.version_spec(&wanted.version)?;
     let to = version.values.get("features")?;
-    (!not_finalized.contains_key(service)).then_some((raises, to.as_str()))
+    let is_finalized = !versions_not_finalized(input).contains_key(service);
+    is_finalized.then_some((raises, to.as_str()))
 }
 
 /// Refuses the changes of versions that break the rules at the top of this file.
@@ -69,6 +68,7 @@ pub(crate) fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> V
             );
             problems.push(
                 Problem::new(ErrorCode::OneChangeAtATime, cause)
+                    .about(name)
                     .with_help("undo one of the two changes in the inventory first"),
             );
         }
@@ -101,7 +101,11 @@ fn version_change_refusal(
             "finalize it with `sdtd upgrade {name} --finalize`, or go back with \
              `sdtd upgrade {name} {finalized}`; then change to {new}"
         );
-        return Some(Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help));
+        return Some(
+            Problem::new(ErrorCode::VersionChangeRefused, cause)
+                .about(name)
+                .with_help(help),
+        );
     }
 
     let reason = obstacle_to_change(descriptor, service, runs, new)?;
@@ -118,6 +122,7 @@ fn version_change_refusal(
             ErrorCode::VersionChangeRefused,
             format!("{name} can't change from {runs} to {new}: {reason}"),
         )
+        .about(name)
         .with_help(format!("write `version: {runs}` again{ways}")),
     )
 }
@@ -203,7 +208,11 @@ fn unreachable_during_finalization(input: PlanInput<'_>) -> Vec<Problem> {
             let help = "bring all hosts back first: members that miss the change could lose \
                         contact with the others. If one is dead, keep the new version in the \
                         inventory, and run `sdtd replace HOST` first";
-            problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+            problems.push(
+                Problem::new(ErrorCode::AllHostsNeeded, cause)
+                    .about(name)
+                    .with_help(help),
+            );
         }
     }
     problems
@@ -228,7 +237,7 @@ pub(crate) fn finalization_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
 /// Describes the upgrades that are not finalized according to the hosts' records, whatever the
 /// inventory wants.
 #[must_use]
-pub fn recorded_finalization_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn recorded_finalization_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
     for (name, service) in &input.cluster.services {
         let known = recorded_versions(input, name);

@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use sdtd_inventory::HostReplacement;
+use sdtd_model::event::RunPhase;
 use sdtd_plan::{
     PackageOffers, Placement, PlanInput, SecurityAction, added_package_requests,
-    different_package_warnings, is_relocated, missing_packages, relocation_refusal,
-    removal_refusals,
+    check_before_downloads, different_package_warnings, is_relocated, missing_packages,
+    relocation_refusal, removal_refusals,
 };
 use sdtd_plan_model::Plan;
 
@@ -28,15 +29,12 @@ use super::data_moves::{add_vote_repairs, plan_moves};
 use super::discovered_values::discover_unrecorded_values;
 use super::dynamic_drift::find_dynamic_drift;
 use super::few_replicas::few_replicas_notes;
-use super::foreign_things::refuse_foreign_things;
 use super::host_replacement::{check_may_replace, forget_replaced_hosts};
 use super::native_code::check_native_code;
 use super::package_search::{FoundPackage, PackagePolicy, find_added_packages, find_packages};
 use super::package_verification::verify_packages;
 use super::planner::RequestPlanner;
-use super::preflight::{
-    check_hosts_before_downloads, require_fallback_packages, require_package_sources,
-};
+use super::preflight::{require_fallback_packages, require_package_sources};
 use super::prepared_plan::{DriftPolicy, PreparedPlan};
 use super::reinitialization::{check_may_reinitialize, mark_instances_to_reinitialize};
 use super::request::{Request, RequestedAction};
@@ -100,7 +98,7 @@ async fn plan_deployment(
     let missing_tools = require_package_sources(session, planner.input()).await?;
     let (packages, files) = offer_packages(&planner, &placement, package_policy).await?;
 
-    session.events.emit_phase("plan");
+    session.events.emit_phase(RunPhase::Plan);
     mark_instances_to_reinitialize(&mut planner, &packages)?;
     if let Some(problem) = relocation_refusal(planner.input(), &placement) {
         return Err(RunError::refused(problem));
@@ -186,10 +184,7 @@ async fn offer_packages(
     let fetches = package_policy == PackagePolicy::Fetch;
 
     if !needed.is_empty() {
-        refuse_foreign_things(input)?;
-        if fetches {
-            check_hosts_before_downloads(input)?;
-        }
+        check_before_downloads(input, fetches)?;
     }
     if fetches {
         require_connections(session, input).await?;
@@ -198,7 +193,7 @@ async fn offer_packages(
     let mut offers = PackageOffers::new();
     let mut files = PackageFiles::new();
     if !needed.is_empty() {
-        session.events.emit_phase("packages");
+        session.events.emit_phase(RunPhase::Packages);
         for (key, found) in find_packages(session, planner.observed, needed, package_policy).await?
         {
             if let FoundPackage::File(archive) = &found {

@@ -10,15 +10,15 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary};
+use sdtd_model::event::{Problem, RunPhase, RunSummary};
 use sdtd_model::id::CpuArchitecture;
 use sdtd_packages::{
     DEFAULT_PYTHON, HostPlatform, PackageCache, PackageError, PackageRequest, WrittenBundle,
     write_bundle,
 };
 use sdtd_plan::{
-    added_package_requests, choose_versions, missing_packages, package_request, planned_placement,
-    release_with_python, remove_incomplete_sources,
+    PlanInput, added_package_requests, choose_versions, missing_packages, package_search,
+    planned_placement, release_with_python,
 };
 use sdtd_run::prepare::fetch_packages;
 
@@ -159,15 +159,15 @@ fn list_contents(
         let added = added_package_requests(cluster, &placement, &facts);
         contents.requests.extend(added.libraries.into_values());
         for (service, _) in missing_packages(cluster, catalog, &placement, &facts) {
-            let wanted = &cluster.services[&service];
             let platform = HostPlatform {
                 arch: *arch,
                 python_version: python_version.to_owned(),
             };
-            let mut request = package_request(catalog, wanted, platform).map_err(|e| {
+            let input = PlanInput::of_facts(cluster, catalog, &facts);
+            let search = package_search(input, &(service.clone(), platform)).map_err(|e| {
                 CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
             })?;
-            remove_incomplete_sources(&mut request, cluster);
+            let request = search.request;
 
             let package = catalog
                 .service_folder(&service)
@@ -175,7 +175,7 @@ fn list_contents(
             let mut sources = package.into_iter().flat_map(|package| &package.sources);
             if !request.sources.is_empty() || request.given.is_some() {
                 contents.requests.push(request);
-            } else if sources.all(|source| source.kind_name() == "distribution") {
+            } else if sources.all(|source| source.is_distribution()) {
                 contents.from_distribution.insert(request.name);
             } else {
                 problems.push(only_in_distribution_problem(&request));
@@ -205,10 +205,10 @@ async fn create_bundle(
     out: &Path,
 ) -> Result<WrittenBundle, Vec<Problem>> {
     let events = &reporters.events;
-    events.emit_phase("packages");
+    events.emit_phase(RunPhase::Packages);
     let found = fetch_packages(package_cache, requests, events).await?;
 
-    events.emit_phase("bundle");
+    events.emit_phase(RunPhase::Bundle);
     write_bundle(out, found).await.map_err(|error| {
         let problem = Problem::new(error.code(), error.to_string());
         let help =

@@ -12,9 +12,10 @@ use sdtd_catalog::Catalog;
 use sdtd_drill::{
     DrillContext, DrillOutcome, DrillReport, DrillSpec, FaultSpec, count_lost_messages, run_drill,
 };
+use sdtd_driver::drill::LoadPhaseKind;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary, SCHEMA_VERSION};
+use sdtd_model::event::{Problem, RunPhase, RunSummary, SCHEMA_VERSION};
 use sdtd_model::text_for_people::group_digits;
 use sdtd_plan::HostPaths;
 use sdtd_run::fleet::host_state_paths;
@@ -219,8 +220,10 @@ async fn run_drills(
 
     let mut reports = Vec::new();
     for drill in &drills {
-        run.events
-            .emit_phase(format!("drill {}: {}", drill.name, drill.title));
+        run.events.emit_phase(RunPhase::Titled(format!(
+            "drill {}: {}",
+            drill.name, drill.title
+        )));
         let report = run_drill(&context, drill).await;
         keep_for_reports(&run, drill, &report);
         reports.push(report);
@@ -449,7 +452,7 @@ fn report_row(report: &DrillReport) -> Vec<String> {
     let placeholder = || "-".to_owned();
     let phases = report.verdict.iter().flat_map(|v| &v.phases);
     let healed = phases
-        .filter(|p| p.name == "whole")
+        .filter(|p| p.kind == LoadPhaseKind::Whole)
         .map(|p| p.reader_pause_ms);
     let format_pause = |ms: Option<u64>| ms.map_or_else(placeholder, format_duration);
     vec![
