@@ -1,5 +1,5 @@
-//! The tests that are listed at run time, so that each has a name of its own: scenario files,
-//! golden files, and tests on real clusters.
+//! The tests that are listed at run time, so that each has a name of its own: scenario files, and
+//! tests on real clusters.
 //!
 //! Tests on real clusters (`local::`, `lab::`) take minutes, so all but that of the quick start are
 //! ignored unless asked for. See [`Level`].
@@ -35,7 +35,6 @@ use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use support::golden::{assert_matches_golden, list_files, project_path};
 use support::harness::run_cluster_test;
-use support::service_cases::{read_case, render_case, service_folders};
 use support::simulator::scenario_file;
 
 /// When a test on a cluster runs.
@@ -92,7 +91,6 @@ fn main() -> ExitCode {
     })];
     trials.extend(clusters);
     trials.extend(scenario_trials());
-    trials.extend(golden_file_trials());
     trials.extend(conformance::trials());
     trials.retain(|trial| arguments.selects(trial));
 
@@ -143,28 +141,6 @@ fn scenario_trials() -> Vec<Trial> {
         })
     });
     trials.collect()
-}
-
-/// Returns a test for each `cases/NAME.yaml` of each service: it must render as
-/// `catalog/golden/SERVICE/NAME.golden`. The golden files are kept out of `templates/`, because
-/// that folder is embedded in the binary.
-fn golden_file_trials() -> Vec<Trial> {
-    let mut trials = Vec::new();
-    for folder in service_folders() {
-        for path in list_files(&folder.join("cases"), "yaml") {
-            let service = stem(&folder);
-            let name = format!("catalog::golden::{service}::{}", stem(&path));
-            let golden = format!("tests/catalog/golden/{service}/{}.golden", stem(&path));
-            trials.push(Trial::test(name, move || {
-                let case = read_case(&path);
-                let rendered = render_case(&service, &case);
-                assert_matches_golden(&project_path(&golden), &rendered);
-                assert_eq!(rendered, render_case(&service, &case), "a second render");
-                Ok(())
-            }));
-        }
-    }
-    trials
 }
 
 fn stem(path: &Path) -> String {

@@ -6,6 +6,7 @@ mod descriptors;
 mod error_messages;
 mod folder_packages;
 mod formats;
+mod golden_files;
 mod heaps;
 mod hooks;
 mod job_capacity;
