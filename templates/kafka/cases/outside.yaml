@@ -1,5 +1,5 @@
 about: two brokers on one host that clients on another network reach through a router
-host: pi1
+host: pi2
 memory: { pi1: 4096, pi2: 4096 }
 inventory: |
   cluster: home

@@ -1,5 +1,5 @@
 about: two brokers on one host, each with a port and a folder of its own
-host: pi1
+host: pi2
 memory: { pi1: 4096, pi2: 4096 }
 inventory: |
   cluster: twins
