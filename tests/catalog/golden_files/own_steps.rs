@@ -12,13 +12,12 @@ use crate::support::rendered::Rendered;
 /// keeps only this service's part.
 pub fn select_own_steps(rendered: &Rendered, cluster: &Cluster, service: &str) -> Vec<Step> {
     let steps = attribute_steps(rendered, cluster);
-    let homes: Vec<_> = steps
-        .iter()
-        .filter_map(|(step, owner)| match step {
-            Step::Link { path, .. } => Some((path.as_str(), *owner == Some(service))),
-            _ => None,
-        })
-        .collect();
+    let homes = steps.iter().filter_map(|(step, owner)| match step {
+        Step::Link { path, .. } if *owner == Some(service) => Some(path.as_str()),
+        _ => None,
+    });
+    let own_names: Vec<&str> = homes.chain([service]).collect();
+    let names_service = |line: &str| own_names.iter().any(|name| line.contains(name));
 
     let mut own = Vec::new();
     let mut known_parts = BTreeSet::new();
@@ -41,7 +40,7 @@ pub fn select_own_steps(rendered: &Rendered, cluster: &Cluster, service: &str) -
                 after: Some(after),
                 ..
             } if path.ends_with("/etc/profile") => {
-                retain_own_profile_lines(after, &homes);
+                retain_lines(after, names_service);
                 Some(after)
             }
             _ => None,
@@ -107,21 +106,7 @@ fn find_service_of_link<'a>(path: &str, target: &str, services: &[&'a str]) -> O
     matching.max_by_key(|service| service.len())
 }
 
-/// A service's part of the profile begins with a line that names its home. `homes` has each home,
-/// and whether its lines are kept.
-fn retain_own_profile_lines(profile: &mut String, homes: &[(&str, bool)]) {
-    let mut is_own = false;
-    retain_lines(profile, |line| {
-        for &(home, is_own_home) in homes {
-            if line.contains(&format!("{home}'")) || line.contains(&format!("{home}/")) {
-                is_own = is_own_home;
-            }
-        }
-        is_own
-    });
-}
-
-fn retain_lines(text: &mut String, mut is_kept: impl FnMut(&str) -> bool) {
+fn retain_lines(text: &mut String, is_kept: impl Fn(&str) -> bool) {
     let kept = text.lines().filter(|line| is_kept(line));
     *text = kept.map(|line| format!("{line}\n")).collect();
 }
