@@ -82,3 +82,18 @@ need_librdkafka_build_tools() {
   # For librdkafka's TLS support.
   pkg-config --exists openssl || install_packages libssl-dev || die "apt-get could not install: libssl-dev"
 }
+
+PYTHON_TOOLS=$PWD/target/python/venv/bin
+
+# Installs the tools and libraries of templates/pyproject.toml into $PYTHON_TOOLS.
+need_python_tools() {
+  local venv=${PYTHON_TOOLS%/bin}
+  cmp -s templates/pyproject.toml "$venv/pyproject.toml" && return
+  python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv || die "apt-get could not install: python3-venv"
+  # Dependency groups need pip 25.1.
+  {
+    python3 -m venv --clear "$venv" && "$PYTHON_TOOLS/pip" install --quiet 'pip>=25.1' &&
+      "$PYTHON_TOOLS/pip" install --quiet --group templates/pyproject.toml:dev
+  } || die "pip could not install the tools of templates/pyproject.toml"
+  cp templates/pyproject.toml "$venv"
+}

@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
   Compiles and tests the Java in the services' folders `programs`. A deploy does not use this build: hosts compile the
-  sources themselves, against the jars that they run. `scripts/lint java` runs it for the newest and the oldest versions.
+  sources themselves, against the jars that they run. tests/catalog/programs.rs runs it for the newest and the oldest versions.
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

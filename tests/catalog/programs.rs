@@ -1,11 +1,13 @@
-//! The programs that run on hosts are plain sources, and are compiled against the library versions
-//! that the hosts run.
+//! The programs that run on hosts are plain sources, are compiled against the library versions
+//! that the hosts run, and pass their unit tests.
 
 use std::fs::read_to_string;
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
 use regex_lite::Regex;
 
+use crate::support::cli::run_with_timeout;
 use crate::support::golden::{list_files_recursively, project_path};
 
 fn list_templates(is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
@@ -13,6 +15,39 @@ fn list_templates(is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
     paths.retain(|path| is_wanted(&path.to_string_lossy()));
     assert!(!paths.is_empty());
     paths
+}
+
+fn run_unit_tests(script: &str) {
+    let mut bash = Command::new("bash");
+    bash.args(["-e", "-c", script])
+        .current_dir(project_path(""));
+    // The first run downloads the services' libraries.
+    run_with_timeout(bash.stdin(Stdio::null()), 1800).assert_success();
+}
+
+const MAVEN: &str = "mvn --file templates --batch-mode --quiet --fail-at-end -Dstyle.color=never";
+
+#[test]
+fn the_java_passes_its_unit_tests_with_the_newest_versions() {
+    sdtd_testkit::require_programs(&["mvn"]);
+    run_unit_tests(&format!("{MAVEN} test"));
+}
+
+#[test]
+#[ignore = "downloads a second version of each service"]
+fn the_java_passes_its_unit_tests_with_the_oldest_versions() {
+    sdtd_testkit::require_programs(&["mvn"]);
+    run_unit_tests(&format!("{MAVEN} --activate-profiles oldest test"));
+}
+
+#[test]
+fn the_python_passes_its_unit_tests() {
+    run_unit_tests(
+        r#". scripts/need.sh
+        need_python_tools
+        cd templates
+        PYTHONDONTWRITEBYTECODE=1 "$PYTHON_TOOLS/pytest" --quiet"#,
+    );
 }
 
 /// Otherwise a host would run different code from the code that was compiled and tested.
