@@ -1,4 +1,5 @@
-# All of `./test --full`, in parts that each end within a job's six hours.
+# All of `./test --full`, in parts that each end within a job's six hours. The tests take 30 hours on two cores,
+# and the longest takes almost three.
 name: nightly
 
 on:
@@ -14,10 +15,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24]
     uses: ./.github/workflows/lab.yml
     with:
-      arguments: --full --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      arguments: --full
+      shard: ${{ matrix.shard }}/${{ strategy.job-total }}
 
   rdkafka:
     uses: ./.github/workflows/lab.yml

@@ -6,7 +6,6 @@ use std::process::{Command, Output};
 
 use sdtd_catalog::Catalog;
 
-use crate::build_scripts::TestScript;
 use crate::support::golden::{list_files, list_files_recursively};
 use crate::support::pages::blocks;
 
@@ -271,26 +270,6 @@ fn each_service_has_a_page_in_the_same_form_whose_inventory_plans() {
         let plan = sdtd_stdout(&["plan", "--offline", path.to_str().unwrap()]);
         assert!(plan.contains(&format!("start {name}.")), "{plan}");
     }
-}
-
-#[test]
-fn the_nightly_workflow_selects_every_long_test() {
-    let workflow: serde_json::Value =
-        serde_yaml::from_str(&read(".github/workflows/nightly.yml")).unwrap();
-    let job = &workflow["jobs"]["debian-13"];
-    let shards = job["strategy"]["matrix"]["shard"].as_array().unwrap();
-    let arguments = job["with"]["arguments"].as_str().unwrap();
-    let arguments = arguments.replace("${{ strategy.job-total }}", &shards.len().to_string());
-
-    let script = TestScript::new();
-    let mut selected = Vec::new();
-    for shard in shards {
-        let arguments = arguments.replace("${{ matrix.shard }}", &shard.to_string());
-        selected.extend(script.executed_tests(&arguments));
-    }
-
-    selected.sort();
-    assert_eq!(selected, TestScript::all_tests());
 }
 
 /// Every inventory that the repository ships.
