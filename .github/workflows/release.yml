@@ -67,6 +67,7 @@ jobs:
       contents: read
       id-token: write
       pages: write
+    # In the repository's settings, this environment must allow the tags `v*`: by default it allows only the main branch.
     environment: github-pages
     steps:
       - uses: actions/checkout@v4
