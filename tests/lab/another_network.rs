@@ -31,24 +31,17 @@ pub fn kraft_keeps_its_messages_when_host_names_stop_resolving(lab: &mut Lab) {
         "services:\n  kafka: { mode: kraft, combined: true, brokers: 3 }\n\
          topics: { notes: { partitions: 3 } }\n",
     );
-    for host in HOSTS {
-        lab.on(
-            host,
-            "for n in 1 2 3 4 5; do echo 10.77.0.$n pi$n; done >/etc/hosts",
-        );
-    }
     let names = cli.write_inventory(&numbers.replace("address: 10.77.0.", "address: pi"));
     cli.deploy(&names).assert_success();
     run(&cli, "produce notes kept");
 
-    for host in HOSTS {
-        lab.on(
-            host,
-            &format!("echo 127.0.0.1 localhost {host} >/etc/hosts"),
-        );
-        lab.on(host, "systemctl kill -s KILL 'kafka-*'");
+    for n in 1..=5 {
+        let host = format!("pi{n}");
+        lab.run(&["kill", &host]);
+        lab.run(&["address", &host, &format!("10.77.0.2{n}")]);
+        lab.run(&["boot", &host]);
     }
-    let inventory = cli.write_inventory(&numbers);
+    let inventory = cli.write_inventory(&numbers.replace("10.77.0.", "10.77.0.2"));
     cli.run(&["status"])
         .assert_contains(&["hosts have new addresses", "run `sdtd deploy`"]);
     run(&cli, "deploy").assert_contains(&["topic notes: compare", "deployed and verified"]);

@@ -5,13 +5,13 @@ use std::path::Path;
 use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::golden::project_path;
 use crate::support::lab::inventory::adapt_to_lab;
-use crate::support::lab::{HOSTS, Lab, address};
+use crate::support::lab::{HOSTS, Lab};
 use crate::support::pages::{Block, blocks};
 
 /// Grows the minimal cluster to a production size, and destroys it.
 pub fn the_minimal_example_grows_and_survives_a_drill(lab: &mut Lab) {
     lab.reset_hosts();
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let minimal = read(&project_path("examples/minimal/inventory.yaml"));
     let path = cli.write_inventory(&adapt_to_lab(&minimal));
 
@@ -58,7 +58,6 @@ fn run_on_named_host(lab: &Lab, line: &str) {
         .into_iter()
         .find(is_named)
         .expect("the command names a host");
-    let line = line.replace(&format!("{host}.local"), &address(host));
     lab.on(host, &format!("seq 1 10 | bash -lc '{line}'"));
 }
 

@@ -8,7 +8,7 @@ use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::file_server::serve_files_at;
 use crate::support::golden::project_path;
 use crate::support::harness::skip_unless_installed;
-use crate::support::lab::{HOSTS, Lab, OPERATOR_ADDRESS, address, known_hosts, ssh_config};
+use crate::support::lab::{Lab, OPERATOR_ADDRESS, known_hosts, ssh_config};
 use crate::support::pages::{blocks, walk_through};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -17,14 +17,8 @@ const OPERATOR_HOST: &str = "pi6";
 
 pub fn raspberry_pi_guide_output_matches_the_docs(lab: &mut Lab) {
     lab.reset_hosts();
-    let cli = Cli::new();
-    let mut page = read_page("raspberry-pi.md");
-    for host in HOSTS {
-        page = page.replace(
-            &format!("{host}.local"),
-            &format!("{host}={}", address(host)),
-        );
-    }
+    let cli = Cli::on_laptop();
+    let page = read_page("raspberry-pi.md");
 
     // This `ssh` stands in for the user's key and known hosts.
     std::fs::create_dir(cli.path("bin")).unwrap();
@@ -52,7 +46,7 @@ pub fn a_bare_host_installs_the_release_and_operates_a_cluster(lab: &mut Lab) {
     lab.mark_changed();
     lab.on(OPERATOR_HOST, "! command -v cc java mvn");
 
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let url = serve_files_at(OPERATOR_ADDRESS, release.clone());
     let bundle = format!(
         "sh {}/install.sh --from {url} --prefix \"$PWD\"
@@ -86,7 +80,6 @@ pub fn a_bare_host_installs_the_release_and_operates_a_cluster(lab: &mut Lab) {
     let output = run_as_user(
         r"sdtd init --example minimal
         cd minimal
-        sed -i -E 's/pi([1-5])\.local/10.77.0.\1/' inventory.yaml
         sdtd deploy --packages ../packages.tar --accept-new --yes
         sdtd status
         sdtd scale --brokers 5 --yes

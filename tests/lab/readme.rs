@@ -8,7 +8,7 @@ use crate::support::pages::blocks;
 
 pub fn deploy_status_and_scale_work_as_shown(lab: &mut Lab) {
     lab.reset_hosts();
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let readme = std::fs::read_to_string(project_path("README.md")).unwrap();
 
     let (_, inventory) = readme.split_once("```yaml\n").unwrap();

@@ -19,7 +19,7 @@ const OUTAGE_DURATION: Duration = Duration::from_secs(75);
 /// Deploys the example, kills each host, and restores a backup.
 pub fn the_weather_example_survives_dead_hosts_and_a_restore(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(grafana::PACKAGES);
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     copy_example(&cli);
     run_sdtd(&cli, "deploy");
     cli.assert_up_to_date(&cli.path("inventory.yaml"));
@@ -44,14 +44,11 @@ fn copy_example(cli: &Cli) {
     run_with_timeout(&mut cli.shell(&copy), 60).assert_success();
     let inventory = std::fs::read_to_string(example.join("inventory.yaml")).unwrap();
     let ssh = format!("ssh: {{ config: {} }}", path_str(&ssh_config()));
-    let mut inventory = inventory.replace("ssh: { user: pi }", &ssh).replace(
+    let inventory = inventory.replace("ssh: { user: pi }", &ssh).replace(
         "grafana: { ",
         &format!("grafana: {{ {}, ", grafana::PACKAGE_SETTING),
     );
     grafana::write_archive(cli);
-    for host in HOSTS {
-        inventory = inventory.replace(&format!("{host}.local"), &address(host));
-    }
     cli.write_inventory(&inventory);
 }
 
@@ -67,11 +64,14 @@ fn run_sdtd(cli: &Cli, arguments: &str) {
 
 /// Returns `check.py` with these arguments, not started yet.
 fn check_command(cli: &Cli, arguments: &[&str]) -> Command {
-    let mut command = Command::new("python3");
+    let mut command = cli.command("python3");
     command
-        .args(["check.py", "--hosts", &HOSTS.map(address).join(",")])
-        .args(arguments)
-        .current_dir(cli.path(""));
+        .args([
+            "check.py",
+            "--hosts",
+            &HOSTS.map(|host| format!("{host}.local")).join(","),
+        ])
+        .args(arguments);
     command
 }
 

@@ -265,6 +265,8 @@ pub fn sdtd_in(folder: &Path, home: &Path, arguments: &[&str]) -> Command {
 /// An operator's machine: a temporary home in which sdtd runs.
 pub struct Cli {
     home: tempfile::TempDir,
+    /// Whether commands run through `lab/lab laptop`.
+    is_laptop: bool,
 }
 
 impl Cli {
@@ -276,7 +278,32 @@ impl Cli {
         let cache = shared_cache();
         std::fs::create_dir_all(&cache).unwrap();
         std::os::unix::fs::symlink(&cache, home.path().join("cache")).unwrap();
-        Self { home }
+        Self {
+            home,
+            is_laptop: false,
+        }
+    }
+
+    /// Creates an empty home whose commands find the lab's hosts by mDNS, as `pi1.local`.
+    pub fn on_laptop() -> Self {
+        Self {
+            is_laptop: true,
+            ..Self::new()
+        }
+    }
+
+    /// Returns a command for a program that runs in the home, with sdtd's state there.
+    pub fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        if self.is_laptop {
+            command = Command::new(super::golden::project_path("lab/lab"));
+            command.args(["laptop", program]);
+        }
+        command
+            .current_dir(self.home.path())
+            .env("SDTD_HOME", self.home.path())
+            .env_remove("SDTD_INVENTORY");
+        command
     }
 
     /// Returns the path of a file in the home.
@@ -299,7 +326,9 @@ impl Cli {
 
     /// Returns an sdtd command that has not been started.
     pub fn sdtd(&self, arguments: &[&str]) -> Command {
-        sdtd_in(self.home.path(), self.home.path(), arguments)
+        let mut command = self.command(&sdtd_path());
+        command.args(arguments).stdin(Stdio::null());
+        command
     }
 
     /// Runs sdtd to completion.
@@ -313,13 +342,10 @@ impl Cli {
         let program = sdtd_path();
         let bin = Path::new(&program).parent().unwrap();
         let path = std::env::var("PATH").unwrap();
-        let mut shell = Command::new("sh");
+        let mut shell = self.command("sh");
         shell
             .args(["-e", "-c", script])
-            .current_dir(self.path(""))
-            .env("PATH", format!("{}:{path}", bin.display()))
-            .env("SDTD_HOME", self.path(""))
-            .env_remove("SDTD_INVENTORY");
+            .env("PATH", format!("{}:{path}", bin.display()));
         shell
     }
 

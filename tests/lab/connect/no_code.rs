@@ -15,7 +15,7 @@ use crate::support::load::now;
 use super::{psql_command, wait_for_connector, wait_for_query_result};
 
 pub fn http_source_feeds_a_table_and_a_live_chart(lab: &mut Lab) {
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let inventory = deploy_example(lab, &cli, "");
     check_pipeline(lab, &cli);
 
@@ -56,7 +56,7 @@ pub fn http_source_feeds_a_table_and_a_live_chart(lab: &mut Lab) {
 }
 
 pub fn http_source_feeds_a_table_and_a_live_chart_with_security(lab: &mut Lab) {
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     deploy_example(lab, &cli, "security: on\n");
     check_pipeline(lab, &cli);
 

@@ -22,7 +22,7 @@ use crate::support::cli::{Cli, RunningCommand, path_str, run_with_timeout};
 use crate::support::golden::project_path;
 use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
-use crate::support::lab::inventory::Inventory;
+use crate::support::lab::inventory::adapt_to_lab;
 use crate::support::lab::{HOSTS, Lab};
 
 /// The name under which tests share this cluster.
@@ -32,23 +32,19 @@ const TIMEOUT: u64 = 1200;
 /// The initial handler count of a region server.
 const INITIAL_HANDLERS: u32 = 10;
 
-/// Writes the services of `examples/sdtd` for the lab's hosts. HDFS is set to detect a dead
-/// host within a minute.
+/// Writes the inventory of `examples/sdtd`. HDFS is set to detect a dead host within a minute.
 fn write_inventory(cli: &Cli, handlers: u32) -> PathBuf {
     let shipped = std::fs::read_to_string(project_path("examples/sdtd/inventory.yaml")).unwrap();
-    let services = &shipped[shipped.find("services:").unwrap()..];
     let recheck = "datanodes: 5, config: { dfs.namenode.heartbeat.recheck-interval: 10000 }";
-    let services = services.replace("datanodes: 5", recheck);
+    let text = adapt_to_lab(&shipped).replace("datanodes: 5", recheck);
     let handlers = format!("hbase: {{ config: {{ hbase.regionserver.handler.count: {handlers} }},");
-    let services = services.replace("hbase: {", &handlers);
-    let text = Inventory::new().with_services(&services);
-    cli.write_inventory(&text.replace("memory: 1G", "memory: 4G"))
+    cli.write_inventory(&text.replace("hbase: {", &handlers))
 }
 
 /// The first deploy is killed twice, and the example's commands are run. Then a start is killed.
 pub fn the_whole_stack_is_deployed_despite_kills(lab: &mut Lab) {
     lab.reset_hosts();
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let path = write_inventory(&cli, INITIAL_HANDLERS);
     deploy_with_kills(lab, &cli, &path);
     cli.assert_up_to_date(&path);
@@ -94,7 +90,7 @@ pub fn the_stack_survives_a_lost_host(lab: &mut Lab) {
 
 /// Runs a test on the existing stack, or on a new one. The test must not reformat HDFS.
 fn with_stack(lab: &mut Lab, part: impl FnOnce(&mut Lab, &Cli, &Path)) {
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     if !lab.has_cluster(CLUSTER_NAME) {
         lab.reset_hosts();
         let path = write_inventory(&cli, INITIAL_HANDLERS);
@@ -180,7 +176,7 @@ fn deploy_with_kills(lab: &Lab, cli: &Cli, path: &Path) {
     for (what, script) in [
         (
             "formats",
-            "test -e /var/lib/sdtd/lab/units/hdfs-namenode/once-format.begun",
+            "test -e /var/lib/sdtd/sdtd/units/hdfs-namenode/once-format.begun",
         ),
         ("starts HBase", "systemctl is-active hbase-master"),
     ] {

@@ -348,7 +348,7 @@ pub fn hdfs_keeps_closed_files_and_hbase_loses_at_most_one_wal_chunk(lab: &mut L
 
 /// The table keeps rows of messages that the topic has lost, and gets one for each new message.
 pub fn the_bikes_example_has_a_row_for_every_message(lab: &mut Lab) {
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let inventory = no_code::deploy_example(lab, &cli, "");
     let text = std::fs::read_to_string(&inventory).unwrap();
     let shell = |script: &str| run_with_timeout(&mut cli.shell(script), 120).assert_success();

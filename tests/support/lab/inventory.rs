@@ -56,12 +56,9 @@ impl Inventory {
     }
 }
 
-/// Points an inventory for `pi1.local` to `pi5.local` at the lab's addresses and ssh configuration.
+/// Adds the lab's ssh configuration to an inventory for `pi1.local` to `pi5.local`. These names need
+/// a `Cli::on_laptop`.
 pub fn adapt_to_lab(inventory: &str) -> String {
     let ssh = format!("ssh: {{ config: {}, ", super::ssh_config().display());
-    let mut text = inventory.replace("ssh: { ", &ssh);
-    for host in super::HOSTS {
-        text = text.replace(&format!("{host}.local"), &super::address(host));
-    }
-    text
+    inventory.replace("ssh: { ", &ssh)
 }
