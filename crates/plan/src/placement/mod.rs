@@ -260,7 +260,8 @@ impl InstancePlacer<'_> {
         (id, number)
     }
 
-    /// Numbers the new instances of a role that has numbers, and sorts all its instances by number.
+    /// Numbers the new instances of a role that has numbers, and sorts all instances: by number,
+    /// or else by host.
     fn assign_numbers(
         &mut self,
         role_ref: &RoleRef,
@@ -268,6 +269,8 @@ impl InstancePlacer<'_> {
         placed: &mut [(InstanceId, Option<u32>)],
     ) {
         let Some(rule) = &role.id else {
+            // Records don't keep the order of the inventory, so the next plan could not repeat it.
+            placed.sort();
             return;
         };
         let key = role_ref.to_string();
