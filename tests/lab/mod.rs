@@ -37,6 +37,7 @@ mod lifecycle;
 mod lost_data;
 mod maintain;
 mod migrate;
+mod names;
 mod own_work;
 mod package_relay;
 mod persistent_connections;
@@ -92,6 +93,12 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: kraft::a_kraft_cluster_is_rolled_and_survives_a_lost_host,
     Long: kraft::a_topic_is_changed_after_the_active_controller_has_vanished,
     Long: kraft_changes::controllers_are_added_and_removed_under_load,
+    Lab: names::hdfs_and_haproxy_outlive_a_host_and_its_name,
+    Lab: names::a_deploy_gives_the_address_of_a_host_whose_name_has_no_answer,
+    Long: names::kcat_loses_no_message_while_a_host_gets_new_addresses,
+    Long: names::hadoop_flink_and_kafka_outlive_each_host,
+    Long: names::databases_and_their_pipelines_outlive_each_host,
+    Long: names::spark_and_airflow_outlive_each_host,
     Long: address_change::kraft_3_follows_a_new_address,
     Long: address_change::kraft_4_follows_a_new_address,
     Long: address_change::zookeeper_follows_a_new_address,

@@ -1,9 +1,9 @@
 //! Connects to brokers directly from this machine, without an SSH tunnel, as a user's client would.
 
 use std::io;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tracing::debug;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
@@ -12,8 +12,8 @@ use sdtd_plan_model::InstanceView;
 use crate::members::client_endpoint;
 use crate::wire::BrokerEndpoint;
 
-/// How long to wait for a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
+/// How long to wait for the lookup of a name and the connection. mDNS takes 5 s to give up on a name.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to brokers directly from this machine, without an SSH tunnel.
 pub(crate) struct DirectDialer;
@@ -31,22 +31,12 @@ impl Dialer for DirectDialer {
 pub async fn unreachable_endpoints<'a>(
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> Vec<BrokerEndpoint> {
-    let all: Vec<BrokerEndpoint> = brokers.filter_map(client_endpoint).collect();
-    let mut tried = all.clone();
-    let unreachable = tokio::task::spawn_blocking(move || {
-        tried.retain(|endpoint| !accepts_connection(endpoint));
-        tried
+    let attempts = brokers.filter_map(client_endpoint).map(async |endpoint| {
+        let attempt = DirectDialer.dial(&endpoint.host, endpoint.port);
+        let result = tokio::time::timeout(CONNECT_TIMEOUT, attempt).await;
+        let error = result.map_or_else(|elapsed| Some(elapsed.into()), Result::err)?;
+        debug!(%endpoint, %error, "could not reach a broker directly");
+        Some(endpoint)
     });
-    unreachable.await.unwrap_or(all)
-}
-
-fn accepts_connection(endpoint: &BrokerEndpoint) -> bool {
-    let addresses = (endpoint.host.as_str(), endpoint.port)
-        .to_socket_addrs()
-        .inspect_err(|error| debug!(%endpoint, %error, "could not resolve a broker's name"));
-    addresses.into_iter().flatten().any(|address| {
-        TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)
-            .inspect_err(|error| debug!(%address, %error, "could not reach a broker directly"))
-            .is_ok()
-    })
+    join_all(attempts).await.into_iter().flatten().collect()
 }

@@ -383,9 +383,9 @@ error_codes! {
         remedy: "Run `timedatectl set-ntp true` on the host.",
     }
     NameNotResolved "SDTD-CHECK-05" {
-        title: "A host resolves a name wrongly",
-        cause: "The host does not know the name of a host, or takes it for its own loopback address.",
-        remedy: "Correct your DNS or `/etc/hosts` of the host, or write IP addresses in the inventory.",
+        title: "The address behind a host's name is not known",
+        cause: "Each host keeps the last known addresses of the others. A lookup of a name has no answer, or a host keeps an address that is outdated.",
+        remedy: "Run `sdtd deploy`. If no host finds the name, install avahi-daemon and libnss-mdns for names that end in `.local`, correct your DNS, or write the IP address in the inventory.",
     }
     ServiceManagerMissing "SDTD-CHECK-06" {
         title: "A host has no systemd",

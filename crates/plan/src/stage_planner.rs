@@ -31,6 +31,7 @@ use crate::operations::firewall::push_firewall_changes;
 use crate::operations::host_preparation::{
     RecordTexts, push_host_preparation, push_ledger_repair, record_texts,
 };
+use crate::operations::names::push_name_keeping;
 use crate::operations::obsolete_roles::push_obsolete_role_removal;
 use crate::operations::package_installation::push_package_installation;
 use crate::operations::replaced_hosts::push_replaced_host_shutdown;
@@ -252,6 +253,7 @@ fn stage_waves(
     push_host_preparation(stage, &first_records, &mut found)?;
     push_replaced_host_shutdown(stage, &mut found);
     let previous = push_rollback_state(stage, &mut found);
+    push_name_keeping(stage, &mut found)?;
     push_firewall_changes(stage, &mut found)?;
     push_package_installation(stage, &mut found)?;
     push_obsolete_role_removal(stage, &mut found);

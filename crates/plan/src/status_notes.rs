@@ -2,6 +2,7 @@
 
 use sdtd_model::event::Problem;
 
+use crate::check::name_resolution::kept_addresses_note;
 use crate::input::PlanInput;
 use crate::planner::damaged_file_notes;
 use crate::records::removed_services::removed_service_notes;
@@ -16,7 +17,7 @@ pub struct StatusNotes {
     pub upgrades: Vec<Problem>,
     /// Migrations that are interrupted or not finalized.
     pub migrations: Vec<Problem>,
-    /// The note that hosts have new addresses, which the services do not know yet.
+    /// The note that hosts have new addresses, which the services or other hosts do not know yet.
     pub pending_addresses: Option<Problem>,
     /// Services that the inventory no longer lists, and their kept data.
     pub removed: Vec<Problem>,
@@ -34,7 +35,7 @@ pub fn status_notes(input: PlanInput<'_>) -> StatusNotes {
     StatusNotes {
         upgrades: recorded_finalization_notes(input),
         migrations: recorded_migration_notes(input),
-        pending_addresses: pending_addresses_note(input),
+        pending_addresses: pending_addresses_note(input).or_else(|| kept_addresses_note(input)),
         removed: removed_service_notes(input),
         damaged: damaged_file_notes(input),
         unsupported: support_warnings(input),

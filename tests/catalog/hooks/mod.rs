@@ -8,6 +8,7 @@ mod hdfs_journals;
 mod hdfs_replication;
 mod kafka_migration;
 mod kafka_security;
+mod names;
 mod short_hooks;
 
 use std::path::PathBuf;

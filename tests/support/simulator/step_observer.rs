@@ -166,7 +166,7 @@ impl StepObserver {
         host: &HostName,
         unit: &str,
     ) {
-        if services.removed.contains(unit) || unit.starts_with("sdtd-firewall-") {
+        if services.removed.contains(unit) || unit.starts_with("sdtd-") {
             return;
         }
         if services.retired.contains(unit) {

@@ -17,11 +17,9 @@ pub enum CheckKind {
     Supervisor,
     /// The host's own name.
     HostName,
-    /// What the address in the inventory resolves to on the host.
-    AdvertisedAddress,
     /// Whether the addresses of the hosts are private.
     PrivateAddresses,
-    /// Whether the host resolves the names of the other hosts.
+    /// Whether the address behind the host's name is known.
     NameResolution,
     /// The value of `vm.swappiness`.
     Swappiness,
@@ -69,7 +67,6 @@ impl CheckKind {
             Self::Sudo => "sudo",
             Self::Supervisor => "supervisor",
             Self::HostName => "host name",
-            Self::AdvertisedAddress => "address",
             Self::PrivateAddresses => "addresses",
             Self::NameResolution => "names",
             Self::Swappiness => "swappiness",

@@ -25,7 +25,7 @@ mod job_capacity;
 mod kind;
 mod marked_blocks;
 pub(crate) mod memory_budget;
-mod name_resolution;
+pub(crate) mod name_resolution;
 mod native_code;
 mod operator_access;
 mod outside_access;
@@ -159,6 +159,7 @@ pub(crate) fn all_checks(
     });
     let mut all: Vec<HostCheck> = by_host.into_iter().flatten().collect();
     all.extend(damaged_block_checks(context.cluster, context.facts));
+    all.extend(name_resolution::name_checks(context));
     all.extend(private_addresses::private_address_checks(context));
     all.extend(clocks_and_copies::cluster_checks(context));
     all.extend(outside_access::outside_access_checks(context));
@@ -175,9 +176,6 @@ fn host_checks(
         context, host, facts, desired,
     )];
     all.extend(system::system_checks(context, host, facts, desired));
-    all.extend(name_resolution::name_resolution_checks(
-        context, host, facts, desired,
-    ));
     all.extend(ports_and_memory::port_checks(context, host, facts, desired));
     all.push(ports_and_memory::memory_check(context, &host.name, desired));
     all.extend(exposed_secrets::exposed_secret_checks(

@@ -1,137 +1,97 @@
-//! Checks that hosts can resolve the names by which their services reach other hosts.
+//! Checks that the address behind each host's name is known, and that all hosts keep it.
 
-use sdtd_facts::HostFacts;
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
 
-use crate::desired::DesiredInstance;
+use crate::hosts::names::{KnownAddresses, NamesPaths, names_of};
+use crate::input::PlanInput;
 use crate::render::context::RenderContext;
 
 use super::{CheckKind, HostCheck};
 
-/// What the user can do about a name that a host can't resolve.
-const UNRESOLVED_NAME_HELP: &str = "add the name to your DNS or to /etc/hosts on this host, or write IP addresses in the inventory";
-
-/// Checks that a host resolves the DNS names of all hosts. It fails for a name that its services
-/// need, and warns of others.
-pub(super) fn name_resolution_checks(
-    context: &RenderContext<'_>,
-    host: &Host,
-    facts: &HostFacts,
-    desired: &[DesiredInstance],
-) -> Vec<HostCheck> {
-    // A local host's address is always an IP address of this machine.
-    if !facts.looks_up || !matches!(host.connection, HostConnection::Ssh { .. }) {
-        return Vec::new();
-    }
-
-    let other_hosts = context.cluster.listed_hosts().map(|(_, other)| other);
-    let named: Vec<&Host> = other_hosts.filter(|other| other.has_dns_name()).collect();
-    let mut all: Vec<HostCheck> = named
-        .iter()
-        .filter_map(|other| {
-            let found = wrong_resolution(host, facts, other)?;
-            let check = HostCheck::pass(CheckKind::NameResolution, &host.name, found);
-            Some(if needs_name_of(context, host, other, desired) {
-                check.fail(ErrorCode::NameNotResolved, UNRESOLVED_NAME_HELP)
-            } else {
-                check.warn(ErrorCode::NameNotResolved, UNRESOLVED_NAME_HELP)
-            })
-        })
-        .collect();
-
-    if all.is_empty() && !named.is_empty() {
-        all.push(HostCheck::pass(
-            CheckKind::NameResolution,
-            &host.name,
-            "it resolves the names of all hosts",
-        ));
-    }
-    all
+/// Checks the name of each listed host that has one.
+pub(super) fn name_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
+    let known = KnownAddresses::new(context.cluster, context.catalog, context.facts);
+    let hosts = context.cluster.listed_hosts().map(|(_, host)| host);
+    hosts
+        .filter(|host| host.has_dns_name())
+        .filter_map(|host| name_check(context, &known, host))
+        .collect()
 }
 
-/// Describes the problem if a host can't resolve another host's name, or resolves it to loopback.
-fn wrong_resolution(host: &Host, facts: &HostFacts, other: &Host) -> Option<String> {
-    let name = &other.address;
-    let of = &other.name;
-    match facts.resolves.get(name) {
-        None => Some(format!("it can't resolve the name `{name}` of {of}")),
-        Some(at) if at.starts_with("127.") && of != &host.name => Some(format!(
-            "it resolves the name `{name}` of {of} to its own address {at}"
-        )),
-        Some(_) => None,
-    }
-}
-
-/// Whether `host` must resolve the name of `other`: the name occurs in the files of `host`'s
-/// instances, or in the files of servers on `other` that these instances use.
-fn needs_name_of(
+/// Returns `None` if no host can look names up.
+fn name_check(
     context: &RenderContext<'_>,
+    known: &KnownAddresses<'_>,
     host: &Host,
-    other: &Host,
-    desired: &[DesiredInstance],
-) -> bool {
-    let servers: Vec<_> = desired
-        .iter()
-        .filter(|instance| {
-            instance.member.id.host == other.name && names_host(instance, &other.address)
-        })
-        .map(|instance| &instance.member.id.service)
-        .collect();
+) -> Option<HostCheck> {
+    let name = &host.address;
+    let check = |found: String| HostCheck::pass(CheckKind::NameResolution, &host.name, found);
+    let asked = context.facts.iter().filter(|(_, facts)| facts.looks_up);
+    asked.clone().next()?;
 
-    let mut here = desired
-        .iter()
-        .filter(|instance| instance.member.id.host == host.name);
-    here.any(|instance| {
-        let service = &instance.member.id.service;
-        let wanted = context.cluster.services.get(service);
-        let uses_server = servers.iter().any(|server| {
-            *server == service || wanted.is_some_and(|wanted| wanted.needs.contains(*server))
+    let Some(address) = known.of(host) else {
+        let check = check(format!("no host finds an address for its name `{name}`"));
+        // A host that is off must not stop a deploy of the others.
+        return Some(if context.facts.contains_key(&host.name) {
+            let help = "write its IP address in the inventory, or add the name to your DNS";
+            check.fail(ErrorCode::NameNotResolved, help)
+        } else {
+            let help = "switch it on; until then, some services may not start";
+            check.warn(ErrorCode::NameNotResolved, help)
         });
-        uses_server || names_host(instance, &other.address)
-    })
+    };
+
+    let without_answer: Vec<&str> = asked
+        .filter(|(other, facts)| **other != host.name && known.answer(facts, name).is_none())
+        .map(|(other, _)| other.as_str())
+        .collect();
+    if without_answer.is_empty() {
+        return Some(check(format!("{name} is {address}")));
+    }
+    let hosts = without_answer.join(", ");
+    let source = if name.ends_with(".local") {
+        "install avahi-daemon and libnss-mdns on all hosts"
+    } else {
+        "add the name to your DNS"
+    };
+    let help = format!(
+        "a deploy gives them {address}; to have them find a new address by themselves, {source}"
+    );
+    let found = format!("{hosts} can't look up its name `{name}`");
+    Some(check(found).warn(ErrorCode::NameNotResolved, help))
 }
 
-/// Whether an instance's files contain the name of a host.
-fn names_host(desired: &DesiredInstance, name: &str) -> bool {
-    let files = desired.files.iter().chain([&desired.unit]);
-    files
-        .into_iter()
-        .any(|file| contains_name(&file.text, name))
-}
+/// Returns a note if deployed hosts don't keep the addresses of the names, or keep outdated ones.
+#[must_use]
+pub(crate) fn kept_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
+    let cluster = input.cluster;
+    let names = names_of(cluster.listed_hosts().map(|(_, host)| host));
+    if names.is_empty() {
+        return None;
+    }
 
-/// Whether a text contains a host name that is not part of a longer one.
-fn contains_name(text: &str, name: &str) -> bool {
-    let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '-';
-    let mut found = text.match_indices(name);
-    found.any(|(at, _)| {
-        let before = &text[..at];
-        let mut after = text[at + name.len()..].chars();
-        let longer = match after.next() {
-            Some('.') => after.next().is_some_and(is_name_char),
-            next => next.is_some_and(is_name_char),
+    let known = KnownAddresses::new(cluster, input.catalog, input.facts);
+    let mut hosts = Vec::new();
+    for (name, host) in cluster.listed_hosts() {
+        let facts = input.facts.get(name).filter(|facts| facts.record.is_some());
+        let (Some(facts), HostConnection::Ssh { .. }) = (facts, &host.connection) else {
+            continue;
         };
-        !longer && !before.ends_with(|c| is_name_char(c) || c == '.')
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn host_name_does_not_match_inside_longer_name() {
-        for (text, wanted) in [
-            ("at=PLAINTEXT://pi1:9092", true),
-            ("pi1", true),
-            ("ask pi1.", true),
-            ("pi1.local:9092", false),
-            ("pi11:9092", false),
-            ("api1:9092", false),
-            ("my.pi1:9092", false),
-            ("pi11,pi1", true),
-        ] {
-            assert_eq!(contains_name(text, "pi1"), wanted, "{text}");
+        let paths = NamesPaths::new(cluster, host);
+        // A name that is new in the inventory is no fault of the running cluster.
+        let is_outdated = paths.kept_names(facts).is_superset(&names)
+            && !paths.needed_addresses(&known, facts).is_empty();
+        if is_outdated || !facts.is_unit_running(&paths.helper.unit) {
+            hosts.push(name.as_str());
         }
     }
+
+    let cause = format!(
+        "on {}, the addresses of the other hosts are not kept up to date",
+        hosts.join(", ")
+    );
+    let note = Problem::new(ErrorCode::NameNotResolved, cause).with_help("run `sdtd deploy`");
+    (!hosts.is_empty()).then_some(note)
 }

@@ -38,7 +38,6 @@ pub(super) fn system_checks(
     if matches!(host.connection, HostConnection::Ssh { .. }) {
         all.push(service_manager_check(host, facts));
         all.extend(own_name_check(context, host, facts));
-        all.extend(advertised_name_check(host, facts));
         all.extend(swappiness_check(host, facts));
     }
 
@@ -85,7 +84,8 @@ fn own_name_check(
         let found = format!("{name} is {address}");
         return Some(HostCheck::pass(CheckKind::HostName, &host.name, found));
     }
-    if !facts.looks_up {
+    // A name of the inventory gets its line in /etc/hosts from the deploy.
+    if !facts.looks_up || host.address.eq_ignore_ascii_case(name) {
         return None;
     }
 
@@ -100,23 +100,6 @@ fn own_name_check(
     let help = format!("add {line} to its /etc/hosts; otherwise each sudo may take seconds");
     let check = HostCheck::pass(CheckKind::HostName, &host.name, found);
     Some(check.warn(ErrorCode::NameNotResolved, help).with_fix(fix))
-}
-
-/// Fails if a host resolves its advertised name to loopback.
-fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
-    let address = facts.resolves.get(&host.address)?;
-    let check = HostCheck::pass(
-        CheckKind::AdvertisedAddress,
-        &host.name,
-        format!("{} resolves to {address}", host.address),
-    );
-    if address.starts_with("127.") {
-        return Some(check.fail(ErrorCode::NameNotResolved, format!(
-            "other hosts could not reach its services: give `{}` its real address in the host's /etc/hosts, or write the IP address in the inventory",
-            host.address
-        )));
-    }
-    Some(check)
 }
 
 /// Warns if the kernel swaps too readily; `None` if the setting is unknown.

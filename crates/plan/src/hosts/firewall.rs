@@ -6,10 +6,8 @@ use sdtd_facts::{Facts, FactsRequest, HostFacts, UnitState};
 use sdtd_inventory::{Cluster, Firewall, Host};
 use sdtd_model::id::HostName;
 
-use super::paths::HostPaths;
+use super::helper_unit::{HelperKind, HelperUnit};
 
-/// The prefix of the firewall's unit name; the cluster's name follows it.
-pub(crate) const FIREWALL_UNIT: &str = "sdtd-firewall-";
 /// The package of the distribution that has `nft`.
 pub(crate) const NFT_PACKAGE: &str = "nftables";
 /// Either path shows that a host has `nft`. Predicted facts contain only the second.
@@ -17,54 +15,36 @@ pub(crate) const NFT_MARKERS: [&str; 2] = ["/usr/sbin/nft", "/var/lib/dpkg/info/
 
 /// The names of the firewall's parts on a host.
 pub(crate) struct FirewallPaths {
-    /// The firewall's systemd unit, without a suffix.
-    pub unit: String,
-    pub unit_file: String,
-    /// The directory that contains the firewall's other files.
-    pub folder: String,
-    pub script: String,
+    pub helper: HelperUnit,
     pub rules: String,
     /// The file with a line for each host of the cluster: the host's name and its addresses.
     pub hosts: String,
     /// The [`Firewall`] from which the rules were made, as JSON.
     pub settings: String,
-    /// The marker file that exists if the firewall's files were loaded since their last change.
-    pub marker: String,
 }
 
 impl FirewallPaths {
     pub fn new(cluster: &Cluster, host: &Host) -> Self {
-        let paths = HostPaths::new(cluster, host);
-        let folder = format!("{}/firewall", paths.state_folder());
-        let unit = format!("{FIREWALL_UNIT}{}", cluster.name);
+        let helper = HelperUnit::new(HelperKind::Firewall, cluster, host);
+        let folder = &helper.folder;
         Self {
-            unit_file: paths.systemd_unit_file(&unit),
-            unit,
-            script: format!("{folder}/firewall.sh"),
             rules: format!("{folder}/rules.nft"),
             hosts: format!("{folder}/hosts"),
             settings: format!("{folder}/settings.json"),
-            marker: format!("{folder}/loaded"),
-            folder,
+            helper,
         }
     }
 
-    /// Adds the firewall's files to a facts request, even if the inventory has no firewall: a
-    /// firewall that was deleted from the inventory must be removed from the host.
+    /// Adds the firewall's files to a facts request.
     pub fn add_to_request(self, cluster: &Cluster, request: &mut FactsRequest) {
-        request.paths.extend([
-            self.folder,
-            self.unit_file,
-            self.script,
-            self.rules,
-            self.hosts,
-            self.settings,
-        ]);
-        request.markers.insert(self.marker);
+        request
+            .paths
+            .extend([self.rules, self.hosts, self.settings]);
         if cluster.firewall.is_some() {
             request.markers.extend(NFT_MARKERS.map(str::to_owned));
-            request.units.insert(self.unit);
         }
+        self.helper
+            .add_to_request(cluster.firewall.is_some(), request);
     }
 
     /// Returns the addresses that the firewall admits for a host of the cluster.
@@ -86,9 +66,9 @@ pub(crate) fn deployed_firewall(cluster: &Cluster, facts: &Facts) -> Option<Fire
         let paths = FirewallPaths::new(cluster, cluster.hosts.get(name)?);
         let is_stopped = facts
             .units
-            .get(&paths.unit)
+            .get(&paths.helper.unit)
             .is_some_and(|unit| unit.state != UnitState::Active);
-        if is_stopped || !facts.markers.contains(&paths.marker) {
+        if is_stopped || !facts.markers.contains(&paths.helper.marker) {
             return None;
         }
 
@@ -120,7 +100,7 @@ pub(crate) fn awaits_admission(
     let paths = FirewallPaths::new(cluster, &cluster.hosts[to]);
     let address = cluster.hosts[from].address.as_str();
     facts.get(to).is_some_and(|facts| {
-        let is_admitted = facts.markers.contains(&paths.marker)
+        let is_admitted = facts.markers.contains(&paths.helper.marker)
             && paths.admitted_addresses(facts, from).contains(&address);
         facts.files.contains_key(&paths.hosts) && !is_admitted
     })

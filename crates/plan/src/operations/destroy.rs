@@ -13,6 +13,7 @@ use sdtd_facts::{HostFacts, Ledger};
 use sdtd_inventory::Host;
 use sdtd_plan_model::{Batch, Plan, Step, UnitChange, ledger_removals, read_marked_block};
 
+use crate::hosts::helper_unit::{HelperKind, HelperUnit};
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::PlanInput;
 use crate::packages;
@@ -21,7 +22,7 @@ use crate::view::cluster_view::cluster_view;
 
 use super::clean_up::push_final_operation;
 use super::command_plan::{operation_in_turn, plan_of_operations};
-use super::firewall::firewall_removal;
+use super::helper_unit::helper_removal;
 use super::service_removal::{self, UNIT_STATE_FILES};
 use super::start_stop::{InstanceSelection, cluster_units, push_stops};
 use super::{FoundOperations, OperationKind};
@@ -149,7 +150,12 @@ fn removal_steps(
             within: 30,
         });
     }
-    steps.extend(firewall_removal(input.cluster, host, facts));
+    for kind in HelperKind::ALL {
+        steps.extend(helper_removal(
+            HelperUnit::new(kind, input.cluster, host),
+            facts,
+        ));
+    }
     steps.extend(profile_block_removal(paths, facts, ledger));
 
     // Data directories get their own removal steps, so that the plan names them even if a parent

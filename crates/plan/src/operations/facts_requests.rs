@@ -14,6 +14,7 @@ use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 
 use crate::desired::{DesiredInstance, init_marker_path};
 use crate::hosts::firewall::FirewallPaths;
+use crate::hosts::names::NamesPaths;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
 use crate::hosts::platform::python_interpreter_paths;
 use crate::hosts::preflight_fixes::PreflightFix;
@@ -98,11 +99,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         FirewallPaths::new(context.cluster, host).add_to_request(context.cluster, &mut request);
         let blocks = PreflightFix::block_locations().map(|(path, _)| path);
         request.shared_files.extend(blocks);
-        let staying = context.cluster.listed_hosts().map(|(_, host)| host);
-        let named = staying.filter(|other| other.has_dns_name());
-        request
-            .names
-            .extend(named.map(|other| other.address.clone()));
+        NamesPaths::new(context.cluster, host).add_to_request(context.cluster, &mut request);
     }
 
     for service in context.cluster.services.keys() {

@@ -12,23 +12,21 @@ use serde_json::{Value, json};
 
 use sdtd_facts::{Facts, HostFacts};
 use sdtd_inventory::{Cluster, Firewall, Host, HostConnection};
-use sdtd_plan_model::{Batch, InstanceView, Step, UnitChange};
+use sdtd_plan_model::{Batch, InstanceView, Step};
 
 use crate::check::exposure::{clients_of_port, clients_of_random_ports};
 use crate::desired::compare::StepCollector;
 use crate::desired::{DesiredFile, sdtd_file};
 use crate::hosts::firewall::{FirewallPaths, NFT_MARKERS, NFT_PACKAGE};
+use crate::hosts::names::KnownAddresses;
 use crate::input::PlanError;
 use crate::records::predicted_facts::facts_after_waves;
 use crate::view::client_addresses::floating_address;
 
 use super::clean_up::push_final_operation;
-use super::host_preparation::sdtd_folder;
+use super::helper_unit::{helper_file, helper_removal, load_helper, write_helper_files};
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
-
-/// The timeout, in seconds, for loading or deleting the nftables table.
-const NFT_TIMEOUT: u64 = 60;
 
 /// Whether the firewall rules include the hosts and instances that leave in the stage.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,39 +66,6 @@ pub(crate) fn push_firewall_changes(
     Ok(())
 }
 
-/// Returns the steps that remove the firewall from a host; empty if the host has no firewall.
-pub(super) fn firewall_removal(cluster: &Cluster, host: &Host, facts: &HostFacts) -> Vec<Step> {
-    let paths = FirewallPaths::new(cluster, host);
-    if !facts.dirs.contains_key(&paths.folder) {
-        return Vec::new();
-    }
-
-    let mut steps = vec![
-        Step::remove(paths.marker),
-        Step::Unit {
-            unit: paths.unit,
-            to: UnitChange::Disable,
-            within: NFT_TIMEOUT,
-        },
-    ];
-    if facts.files.contains_key(&paths.script) {
-        let marker = format!("{}/deleted", paths.folder);
-        // An interrupted run may have left the marker, and a later run may have loaded the rules
-        // since.
-        steps.push(Step::remove(marker.clone()));
-        steps.push(Step::Once {
-            name: "delete the firewall's rules".to_owned(),
-            hook: paths.script,
-            marker,
-            user: None,
-            env: [("SDTD_FIREWALL".to_owned(), "delete".to_owned())].into(),
-            within: NFT_TIMEOUT,
-        });
-    }
-    steps.extend([paths.unit_file, paths.folder].map(Step::remove));
-    steps
-}
-
 fn firewall_batches(
     stage: &StageContext<'_>,
     facts: &Facts,
@@ -108,6 +73,7 @@ fn firewall_batches(
     found: &mut FoundOperations,
 ) -> Result<Vec<Batch>, PlanError> {
     let cluster = stage.context.cluster;
+    let known = KnownAddresses::new(cluster, stage.context.catalog, facts);
     let mut batches = Vec::new();
     for host in hosts_of(cluster, leavers) {
         let (Some(facts), HostConnection::Ssh { .. }) = (facts.get(&host.name), &host.connection)
@@ -119,14 +85,14 @@ fn firewall_batches(
         let steps = match &cluster.firewall {
             // A leaving host gets no new firewall. An existing one is updated, since it must admit
             // the hosts that take over the data.
-            Some(_) if host.leaving && !facts.dirs.contains_key(&paths.folder) => continue,
+            Some(_) if host.leaving && !facts.dirs.contains_key(&paths.helper.folder) => continue,
             Some(firewall) => {
                 let mut files = render_files(stage, firewall, host, leavers)?;
-                files.push(hosts_file(stage, &paths, facts, leavers));
+                files.push(hosts_file(stage, &paths, facts, &known, leavers));
                 loading_steps(paths, facts, &files)
             }
             None => StepCollector {
-                steps: firewall_removal(cluster, host, facts),
+                steps: helper_removal(paths.helper, facts),
                 unchanged: 0,
             },
         };
@@ -153,37 +119,8 @@ fn loading_steps(paths: FirewallPaths, facts: &HostFacts, files: &[DesiredFile])
         });
     }
 
-    let root = "root".to_owned();
-    steps.add_folder(facts, &sdtd_folder(paths.folder), Some(&root));
-    for file in files {
-        steps.add_file(facts, file, Some(&root));
-    }
-
-    let unit = facts.units.get(&paths.unit);
-    let is_running = unit.is_some_and(|unit| unit.active && unit.enabled);
-    let is_loaded = facts.markers.contains(&paths.marker);
-    if steps.steps.is_empty() && is_running && is_loaded {
-        return steps;
-    }
-
-    if is_loaded {
-        steps.steps.insert(0, Step::remove(paths.marker.clone()));
-    }
-    // Enabling makes systemd read a changed unit file.
-    let change = if is_running {
-        UnitChange::Enable
-    } else {
-        UnitChange::Start
-    };
-    steps.add_unit_change(&paths.unit, change, NFT_TIMEOUT);
-    steps.steps.push(Step::Once {
-        name: "load the rules".to_owned(),
-        hook: paths.script,
-        marker: paths.marker,
-        user: None,
-        env: BTreeMap::new(),
-        within: NFT_TIMEOUT,
-    });
+    write_helper_files(&paths.helper, facts, files, &mut steps);
+    load_helper(paths.helper, facts, &mut steps);
     steps
 }
 
@@ -223,7 +160,7 @@ fn render_files(
         .map(|(clients, ports)| (ports, by_family(clients)));
     let values = json!({
         "cluster": context.cluster.name,
-        "folder": paths.folder,
+        "folder": paths.helper.folder,
         "units": instances.iter().map(|member| &member.unit).collect::<BTreeSet<_>>(),
         "port_groups": groups.collect::<Vec<_>>(),
         "users": users,
@@ -232,16 +169,12 @@ fn render_files(
     let settings = serde_json::to_string(firewall).unwrap_or_default() + "\n";
     let mut files = vec![sdtd_file(paths.settings, settings)];
     for (path, template, mode) in [
-        (paths.script, "firewall.sh.j2", "0755"),
+        (paths.helper.script, "firewall.sh.j2", "0755"),
         (paths.rules, "firewall.nft.j2", "0644"),
-        (paths.unit_file, "firewall.service.j2", "0644"),
+        (paths.helper.unit_file, "firewall.service.j2", "0644"),
     ] {
         let text = context.render_shared_template(template, values.clone())?;
-        files.push(DesiredFile {
-            mode: mode.to_owned(),
-            is_internal: false,
-            ..sdtd_file(path, text)
-        });
+        files.push(helper_file(path, mode, text));
     }
     Ok(files)
 }
@@ -256,6 +189,7 @@ fn hosts_file(
     stage: &StageContext<'_>,
     paths: &FirewallPaths,
     facts: &HostFacts,
+    known: &KnownAddresses<'_>,
     leavers: Leavers,
 ) -> DesiredFile {
     let mut text = String::new();
@@ -265,7 +199,7 @@ fn hosts_file(
         let addresses = if is_off && admitted.contains(&host.address.as_str()) {
             admitted.join(" ")
         } else {
-            source_addresses(stage, host).join(" ")
+            source_addresses(stage, known, host).join(" ")
         };
         text += &format!("{} {addresses}\n", host.name);
     }
@@ -278,17 +212,13 @@ fn hosts_file(
 /// Returns a host's address, and its other addresses in the same /16: a board with both Ethernet
 /// and Wi-Fi connects from either. Addresses outside that /16 belong to containers, VPNs and the
 /// like.
-fn source_addresses(stage: &StageContext<'_>, host: &Host) -> Vec<String> {
+fn source_addresses(
+    stage: &StageContext<'_>,
+    known: &KnownAddresses<'_>,
+    host: &Host,
+) -> Vec<String> {
     let context = stage.context;
-    let resolved = context
-        .facts
-        .values()
-        .filter_map(|facts| facts.resolves.get(&host.address));
-    let known = [&host.address]
-        .into_iter()
-        .chain(resolved)
-        .filter_map(|text| text.parse().ok());
-    let known: Vec<Ipv4Addr> = known.filter(|ip: &Ipv4Addr| !ip.is_loopback()).collect();
+    let main: Option<Ipv4Addr> = host.address.parse().ok().or_else(|| known.of(host));
     let floating = floating_address(context.cluster, context.catalog);
 
     let mut addresses = vec![host.address.clone()];
@@ -299,7 +229,7 @@ fn source_addresses(stage: &StageContext<'_>, host: &Host) -> Vec<String> {
         .flat_map(|facts| &facts.addresses)
     {
         let text = own.to_string();
-        let is_nearby = known.iter().any(|ip| ip.octets()[..2] == own.octets()[..2]);
+        let is_nearby = main.is_some_and(|ip| ip.octets()[..2] == own.octets()[..2]);
         if is_nearby && text != host.address && floating != Some(text.as_str()) {
             addresses.push(text);
         }

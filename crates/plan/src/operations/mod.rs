@@ -30,6 +30,7 @@ mod dynamic_changes;
 pub(crate) mod dynamic_config_questions;
 pub(crate) mod facts_requests;
 pub(crate) mod firewall;
+mod helper_unit;
 pub(crate) mod host_fixes;
 pub(crate) mod host_preparation;
 mod instance_changes;
@@ -38,6 +39,7 @@ pub(crate) mod jobs;
 mod joint_initialization;
 pub(crate) mod maintenance;
 mod member_removal;
+pub(crate) mod names;
 pub(crate) mod obsolete_roles;
 pub(crate) mod package_installation;
 pub(crate) mod relocation;
@@ -78,6 +80,8 @@ pub(crate) enum OperationKind {
     SwitchOffReplacedHosts,
     /// Save the state to which a rollback returns, or remove it.
     UpdateRollbackState,
+    /// Let each host keep the addresses of all names. The firewall admits these addresses.
+    KeepNames,
     /// Let the firewall admit all hosts and ports that the stage uses, or remove it.
     ConfigureFirewall,
     /// Install the package of a service.
@@ -148,6 +152,8 @@ pub(crate) enum OperationKind {
     UpdateLastRecords,
     /// Take hosts and ports that left out of the firewall.
     NarrowFirewall,
+    /// Stop keeping the addresses of names that left.
+    ForgetNames,
     /// Delete secrets on hosts that need not keep them.
     RemoveUnneededSecrets,
     /// Delete configuration files that no instance uses.
@@ -192,6 +198,7 @@ impl OperationKind {
             | Self::FixHosts
             | Self::PrepareHosts
             | Self::SwitchOffReplacedHosts
+            | Self::KeepNames
             | Self::ConfigureFirewall
             | Self::UpdateRollbackState => PlanSection::Hosts,
             Self::InstallPackage => PlanSection::Packages,
@@ -206,6 +213,7 @@ impl OperationKind {
             | Self::CleanLeavingHosts
             | Self::UpdateLastRecords
             | Self::NarrowFirewall
+            | Self::ForgetNames
             | Self::RemoveUnneededSecrets
             | Self::RemoveObsoleteFiles
             | Self::RemoveUnusedPackages

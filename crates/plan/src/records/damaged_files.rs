@@ -29,6 +29,7 @@ use crate::desired::damage::{
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::current_instances::valid_records;
 use crate::hosts::firewall::FirewallPaths;
+use crate::hosts::names::NamesPaths;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
 use crate::placement::{Placement, place_instances};
 use crate::render::context::RenderContext;
@@ -239,7 +240,14 @@ pub(crate) fn find_damaged_files(
         let has_data = here().any(|instance| has_running_guarded_instance(instance, facts));
         finder.check_state_files(&paths, has_data);
         let firewall = FirewallPaths::new(context.cluster, &context.cluster.hosts[name]);
-        for path in [firewall.unit_file, firewall.script, firewall.rules] {
+        let names = NamesPaths::new(context.cluster, &context.cluster.hosts[name]);
+        let helpers =
+            [firewall.helper, names.helper].map(|helper| [helper.unit_file, helper.script]);
+        for path in helpers
+            .into_iter()
+            .flatten()
+            .chain([firewall.rules, names.settings])
+        {
             finder.check(&path, |text| text.is_empty() || has_torn_lines(text));
         }
         for (service, folder) in context.catalog.folders_of(context.cluster.services.keys()) {

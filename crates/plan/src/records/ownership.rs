@@ -21,7 +21,7 @@ use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::read_marked_block;
 
 use crate::desired::damage::has_sdtd_header;
-use crate::hosts::firewall::FirewallPaths;
+use crate::hosts::helper_unit::{HelperKind, HelperUnit};
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
 
@@ -85,9 +85,9 @@ fn complete_ledger(
         .markers
         .iter()
         .filter(|path| path.ends_with(".key.pem"));
-    let firewall_unit = FirewallPaths::new(cluster, host).unit_file;
-    let firewall_unit = facts.has_path(&firewall_unit).then_some(firewall_unit);
-    for path in keys.cloned().chain(firewall_unit) {
+    let helper_units = HelperKind::ALL.map(|kind| HelperUnit::new(kind, cluster, host).unit_file);
+    let helper_units = helper_units.into_iter().filter(|path| facts.has_path(path));
+    for path in keys.cloned().chain(helper_units) {
         ledger.paths.insert(path, PathClaim::File);
     }
     ledger.users.clone_from(&facts.service_accounts);

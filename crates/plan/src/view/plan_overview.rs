@@ -16,7 +16,7 @@ use sdtd_plan_model::{
     InstanceView, MemoryBudget, Plan, ReplicaChange, RoleRef, ServiceChange, Step, UnitChange, Wave,
 };
 
-use crate::hosts::firewall::FIREWALL_UNIT;
+use crate::hosts::helper_unit::HelperKind;
 use crate::hosts::paths::is_within;
 
 /// The width of the labels, such as `Restart`, with the gap after them.
@@ -157,7 +157,8 @@ fn instance_changes(plan: &Plan) -> Vec<InstanceChange<'_>> {
             continue;
         };
         let instance = instance_of_unit(plan, host, unit);
-        if instance.is_none() && unit.starts_with(FIREWALL_UNIT) {
+        let is_helper = |kind: &HelperKind| unit.starts_with(&kind.unit_prefix());
+        if instance.is_none() && HelperKind::ALL.iter().any(is_helper) {
             continue;
         }
         let is_new = instance.is_some_and(|instance| plan.new_instances.contains(&instance.id));

@@ -4,7 +4,7 @@ use warnings;
 use Errno;
 use Socket qw(:DEFAULT SOCK_NONBLOCK);
 alarm 20;
-my %pending;
+my (%pending, %ips);
 sub print_result {
     my ($error, $target) = @_;
     local $! = $error;
@@ -13,7 +13,8 @@ sub print_result {
 }
 for my $target (@ARGV) {
     my ($address, $port) = $target =~ /^(.+):(\d+)$/ or next;
-    my $ip = inet_aton($address) or next;
+    # A lookup that fails takes seconds, so each name is tried once.
+    my $ip = $ips{$address} //= inet_aton($address) // '' or next;
     socket(my $socket, PF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0) or next;
     if (connect($socket, sockaddr_in($port, $ip))) { print_result(0, $target) }
     elsif ($!{EINPROGRESS}) { $pending{fileno $socket} = [$socket, $target] }

@@ -5,7 +5,8 @@ use Socket;
 $| = 1;
 alarm 30;
 my ($address, @ports) = @ARGV;
-my $own = inet_aton($address);
+# Before the first deploy, a host may resolve its own name to loopback, or not at all.
+my $own = $address =~ /^[\d.]+$/ ? inet_aton($address) : INADDR_ANY;
 my @listeners;
 for my $port (@ports) {
     socket(my $listener, PF_INET, SOCK_STREAM, 0) or next;

@@ -1,0 +1,166 @@
+//! The addresses behind the hosts' names.
+//!
+//! Each host keeps the last known address of every name in its `/etc/hosts`, and follows changes by
+//! itself (`templates/_lib/names.sh`). A deploy only helps where a lookup has no answer: it gives
+//! that host the address that the facts show. `operations/names.rs` has the steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use sdtd_catalog::Catalog;
+use sdtd_facts::{Facts, FactsRequest, HostFacts};
+use sdtd_inventory::{Cluster, Host};
+
+use crate::view::client_addresses::floating_address;
+
+use super::helper_unit::{HelperKind, HelperUnit};
+
+/// The parts of the keeper of names on a host.
+pub(crate) struct NamesPaths {
+    pub helper: HelperUnit,
+    /// The shell variables that the script reads.
+    pub settings: String,
+    /// The addresses that a deploy gave, as lines `NAME ADDRESS`. The script deletes the file once
+    /// they are in effect, so a remaining line was overruled by a lookup.
+    pub given: String,
+}
+
+impl NamesPaths {
+    pub fn new(cluster: &Cluster, host: &Host) -> Self {
+        let helper = HelperUnit::new(HelperKind::Names, cluster, host);
+        Self {
+            settings: format!("{}/settings", helper.folder),
+            given: format!("{}/given", helper.folder),
+            helper,
+        }
+    }
+
+    /// Adds the keeper's files, and the lookup of the listed hosts' names, to a facts request.
+    pub fn add_to_request(self, cluster: &Cluster, request: &mut FactsRequest) {
+        let names = names_of(cluster.listed_hosts().map(|(_, host)| host));
+        self.helper.add_to_request(!names.is_empty(), request);
+        request.names.extend(names);
+        request.paths.extend([self.settings, self.given]);
+    }
+
+    /// Returns the names that the host keeps now.
+    pub fn kept_names(&self, facts: &HostFacts) -> BTreeSet<String> {
+        let text = facts.files.get(&self.settings).map(|file| &file.text);
+        let mut lines = text.into_iter().flat_map(|text| text.lines());
+        let names = lines.find_map(|line| line.strip_prefix("names="));
+        let names = names.unwrap_or_default().trim_matches('\'').split(' ');
+        names
+            .filter(|name| is_keepable(name))
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Returns the lines of [`Self::given`] that the host needs: for each name that it does not
+    /// keep yet, can't resolve, or resolves to an address that the name's host has lost.
+    pub fn needed_addresses(&self, known: &KnownAddresses<'_>, facts: &HostFacts) -> Vec<String> {
+        let kept = self.kept_names(facts);
+        let mut lines = Vec::new();
+        for (name, address) in &known.by_name {
+            let is_right = |answer| !address.rules_out(answer);
+            if !kept.contains(*name) || !known.answer(facts, name).is_some_and(is_right) {
+                lines.push(format!("{name} {}", address.best));
+            }
+        }
+
+        let given = facts.files.get(&self.given).map_or("", |file| &file.text);
+        let was_given = |line: &String| given.lines().any(|other| other == line);
+        if lines.iter().all(was_given) {
+            lines.clear();
+        }
+        lines
+    }
+}
+
+/// Returns the names by which these hosts are addressed.
+pub(crate) fn names_of<'a>(hosts: impl Iterator<Item = &'a Host>) -> BTreeSet<String> {
+    hosts
+        .filter(|host| host.has_dns_name() && is_keepable(&host.address))
+        .map(|host| host.address.clone())
+        .collect()
+}
+
+/// Whether a text is a host name (RFC 1123) whose line in `/etc/hosts` may be replaced.
+fn is_keepable(name: &str) -> bool {
+    let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(is_name_char)
+        && !name.eq_ignore_ascii_case("localhost")
+}
+
+/// The address of each listed host that has a name, as far as the facts show it.
+pub(crate) struct KnownAddresses<'a> {
+    by_name: BTreeMap<&'a str, KnownAddress>,
+    floating: Option<Ipv4Addr>,
+}
+
+struct KnownAddress {
+    best: Ipv4Addr,
+    /// The addresses on the host's interfaces; empty while the host is off.
+    own: BTreeSet<Ipv4Addr>,
+}
+
+impl KnownAddress {
+    /// Whether an answer can't lead to the host. A public address may do so through NAT.
+    fn rules_out(&self, answer: Ipv4Addr) -> bool {
+        self.own.contains(&self.best) && !self.own.contains(&answer) && answer.is_private()
+    }
+}
+
+impl<'a> KnownAddresses<'a> {
+    pub fn new(cluster: &'a Cluster, catalog: &Catalog, facts: &Facts) -> Self {
+        let mut known = Self {
+            by_name: BTreeMap::new(),
+            floating: floating_address(cluster, catalog).and_then(|text| text.parse().ok()),
+        };
+        for (_, host) in cluster.listed_hosts() {
+            if host.has_dns_name()
+                && is_keepable(&host.address)
+                && let Some(address) = known.find_address(host, facts)
+            {
+                known.by_name.insert(&host.address, address);
+            }
+        }
+        known
+    }
+
+    /// Returns the address of a host that has a name; `None` if the facts don't show it.
+    pub fn of(&self, host: &Host) -> Option<Ipv4Addr> {
+        Some(self.by_name.get(host.address.as_str())?.best)
+    }
+
+    /// Returns the address to which a host resolves a name, unless no peer could use that address.
+    pub fn answer(&self, facts: &HostFacts, name: &str) -> Option<Ipv4Addr> {
+        let address = facts.resolves.get(name)?.parse().ok();
+        address.filter(|address| self.is_usable(*address))
+    }
+
+    fn is_usable(&self, address: Ipv4Addr) -> bool {
+        !address.is_loopback() && Some(address) != self.floating
+    }
+
+    fn find_address(&self, host: &Host, facts: &Facts) -> Option<KnownAddress> {
+        let own_facts = facts.get(&host.name);
+        let mut own = own_facts.map_or_else(BTreeSet::new, |facts| facts.addresses.clone());
+        let peers = || {
+            let others = facts.iter().filter(|(name, _)| **name != host.name);
+            others.map(|(_, facts)| facts)
+        };
+        // Docker's bridge has the same address on several hosts, and Avahi may answer with it.
+        let is_shared = |address| peers().any(|peer| peer.addresses.contains(&address));
+        own.retain(|address| self.is_usable(*address) && !is_shared(*address));
+
+        let answers: Vec<Ipv4Addr> = (peers().chain(own_facts))
+            .filter_map(|facts| self.answer(facts, &host.address))
+            .collect();
+        let confirmed = answers.iter().find(|answer| own.contains(answer));
+        let only = own.first().filter(|_| own.len() == 1);
+
+        let best = *confirmed.or(answers.first()).or(only)?;
+        Some(KnownAddress { best, own })
+    }
+}

@@ -1,0 +1,171 @@
+#!/bin/sh
+# Written by sdtd; it is overwritten by the next deploy. Keeps the last known address of each host of the cluster in
+# /etc/hosts, since a name such as pi1.local is answered by the host itself (mDNS), and so dies with it.
+#   names.sh          looks the names up once, and updates /etc/hosts
+#   names.sh watch    does so every ten seconds
+#   names.sh load     the same, and takes the address of a name without an answer from the file `given`
+#   names.sh delete   takes the cluster's lines out of /etc/hosts
+#
+# The files beside this script:
+#   settings     by sdtd: cluster, names, own_name, floating_address, units, readers
+#   given        by sdtd: lines `NAME ADDRESS`; deleted once they are in effect
+#   addresses    lines `NAME ADDRESS`: the last known addresses
+#   own-address  the last address of own_name that was on an interface of this host
+# shellcheck disable=SC2154 # the variables of `settings`
+set -f
+export LC_ALL=C
+cd "${0%/*}" || exit 1
+# shellcheck source=/dev/null
+. ./settings || exit 1
+hosts_file=$(readlink -f "${hosts_file:-/etc/hosts}")
+mark='# kept by sdtd for'
+
+# Prints the answers for a name, other than those from sdtd's own lines of /etc/hosts.
+look_up() { # name
+  awk -v name="$1" -v mark="$mark" '!index($0, mark) {
+    sub(/#.*/, "")
+    for (i = 2; i <= NF; i++) if (tolower($i) == tolower(name)) print $1
+  }' "$hosts_file" | keep_usable && return
+  [ -z "$sources" ] || { timeout 3 getent -s "hosts:$sources" ahostsv4 "$1" | cut -d ' ' -f 1 | keep_usable && return; }
+  [ -n "$has_resolved" ] || return
+  timeout 3 resolvectl query -4 --legend=no --synthesize=no "$1" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+){3}( |$)' |
+    tr -d ' ' | keep_usable
+}
+
+# Filters IPv4 addresses: no other host reaches this one by loopback, and the floating address moves on.
+keep_usable() {
+  grep -axE '[0-9]{1,3}(\.[0-9]{1,3}){3}' | grep -vE '^(127|0)\.' | grep -vxF "${floating_address:-none}"
+}
+
+# Sets `sources` to the services of nsswitch.conf that do not read /etc/hosts. systemd-resolved reads it, also for DNS.
+find_sources() {
+  has_resolved='' local_sources='files|myhostname|mymachines|resolve'
+  if [ -S "${resolved_socket:-/run/systemd/resolve/io.systemd.Resolve}" ]; then
+    has_resolved=yes local_sources="$local_sources|dns"
+  fi
+  sources=$(sed -nE "s/#.*//; /^hosts:/ { s/^hosts://; s/[[:space:]]($local_sources)( *\[[^]]*\])?//g; s/^[[:space:]]+//; p; }" \
+    "${nsswitch_file:-/etc/nsswitch.conf}" 2>/dev/null || echo dns)
+}
+
+address_in() { # lines name
+  while read -r listed_name listed_address; do
+    if [ "$listed_name" = "$2" ]; then echo "$listed_address" && return; fi
+  done <<END
+$1
+END
+  return 1
+}
+
+has_line() { case "$newline$1$newline" in *"$newline$2$newline"*) ;; *) return 1 ;; esac } # lines line
+newline='
+'
+
+is_local() { case " $(hostname -I 2>/dev/null) " in *" ${1:-none} "*) ;; *) return 1 ;; esac } # address
+
+source_address_to() { # address
+  ip -4 route get "$1" 2>/dev/null | sed -n 's/.* src \([0-9.]*\).*/\1/p' | keep_usable
+}
+
+# Prints a name's address. Of several answers, the known one is kept, so that the address does not flap.
+choose_address() { # name
+  last=$(address_in "$known" "$1")
+  if has_line "$answers" "$1 $last"; then echo "$last" && return; fi
+  address_in "$answers" "$1" || address_in "$given" "$1" || echo "$last"
+}
+
+# Prints this host's own address. Avahi answers for its own host with the address of any interface, such as Docker's,
+# so the route to a live peer is the better source.
+choose_own_address() {
+  answer=$(address_in "$answers" "$own_name")
+  case $answer:$own_name in
+    :* | *.local) ;;
+    *) choose_address "$own_name" && return ;;
+  esac
+  # Behind NAT, the name's address was never on an interface, and no route shows it.
+  [ -n "$answer$own_address" ] || { choose_address "$own_name" && return; }
+
+  peer=$(printf '%s\n' "$answers" | awk -v own="$own_name" '$1 != own { print $2; exit }')
+  if [ -n "$peer" ] && source_address_to "$peer"; then return; fi
+  if is_local "$own_address"; then echo "$own_address" && return; fi
+  if [ -n "$own_address" ] && source_address_to "$own_address"; then return; fi
+  choose_address "$own_name"
+}
+
+# Replaces a file atomically, unless it has this text already. Fails if nothing has changed.
+save() { # file text
+  [ "$2" != "$(cat "$1" 2>/dev/null)" ] || return 1
+  printf '%s\n' "$2" >"$1.new" && sync "$1.new" && mv "$1.new" "$1" && sync .
+}
+
+# Gives /etc/hosts a line for each of these addresses. Debian maps a host's own name to 127.0.1.1, which would win over
+# such a line. So the name is taken off that line, whose comment keeps the original.
+write_hosts_file() { # lines
+  flock 9
+  old=$(cat "$hosts_file") || return 1
+  new=$(printf '%s\n' "$old" | addresses=$1 awk -v mark="$mark $cluster" '
+    BEGIN {
+      count = split(ENVIRON["addresses"], lines, "\n")
+      for (i = 1; i <= count; i++) { split(lines[i], pair, " "); wanted[tolower(pair[1])] = pair[2] "\t" pair[1] "\t" mark }
+    }
+    substr($0, length($0) - length(mark) + 1) == mark {
+      if (wanted[tolower($2)] == $0) { print; is_written[tolower($2)] = 1 }
+      next
+    }
+    (at = index($0, mark ", was: ")) && at == index($0, "#") { $0 = substr($0, at + length(mark ", was: ")) }
+    $1 ~ /^127\./ {
+      others = ""; is_cluster_name = 0
+      for (i = 2; i <= NF && $i !~ /^#/; i++) if (wanted[tolower($i)] != "") is_cluster_name = 1; else others = others " " $i
+      if (is_cluster_name) $0 = (others == "" ? "" : $1 others "\t") mark ", was: " $0
+    }
+    { print }
+    END { for (i = 1; i <= count; i++) { split(lines[i], pair, " "); if (!is_written[tolower(pair[1])]) print wanted[tolower(pair[1])] } }
+  ') || return 1
+  [ "$new" != "$old" ] || return 0
+
+  staged=$hosts_file.sdtd-names
+  # A rename can't replace a mount point, such as a container's /etc/hosts.
+  cp -p "$hosts_file" "$staged" && printf '%s\n' "$new" >"$staged" && sync "$staged" &&
+    { mv -f "$staged" "$hosts_file" 2>/dev/null || cat "$staged" >"$hosts_file"; }
+  status=$?
+  rm -f "$staged"
+  return "$status"
+} 9<"${hosts_file%/*}"
+
+refresh() {
+  find_sources
+  answers=$(for name in $names; do look_up "$name" | sed "s/^/$name /" & done; wait)
+
+  flock 8
+  known=$(cat addresses 2>/dev/null) own_address=$(cat own-address 2>/dev/null)
+  addresses=$(for name in $names; do
+    if [ "$name" = "$own_name" ]; then choose_own_address; else choose_address "$name"; fi | keep_usable | sed "s/^/$name /"
+  done)
+  write_hosts_file "$addresses" || return 1
+  save addresses "$addresses" || return 0
+  echo "the addresses are now: $(echo "$addresses" | paste -s -d , -)"
+
+  # These programs resolve names only when they read their configuration.
+  # shellcheck disable=SC2086 # here and below: lists of words
+  [ -z "$readers" ] || systemctl try-reload-or-restart --no-block $readers 2>/dev/null
+  address=$(address_in "$addresses" "$own_name")
+  is_local "$address" && save own-address "$address" || return 0
+  # The sockets of running instances are bound to an address that is gone.
+  if [ -n "$own_address" ] && [ -n "$units" ] && ! is_local "$own_address"; then
+    # shellcheck disable=SC2086
+    systemctl try-restart --no-block $units 2>/dev/null
+  fi
+  return 0
+} 8<.
+
+given=''
+case ${1:-${SDTD_NAMES:-refresh}} in
+  refresh) refresh ;;
+  # A new process each time, which has the present settings and script.
+  watch) while sleep 10; do "$0" refresh; done ;;
+  load)
+    given=$(cat given 2>/dev/null)
+    refresh || exit 1
+    if [ -n "$given" ] && ! grep -qvxFf addresses given; then rm given; fi
+    ;;
+  delete) write_hosts_file '' ;;
+esac

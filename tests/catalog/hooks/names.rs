@@ -1,0 +1,131 @@
+//! `templates/_lib/names.sh`, which keeps the addresses of the cluster's names in `/etc/hosts`.
+
+use sdtd_testkit::ShellTest;
+
+const DEBIAN_HOSTS: &str = "127.0.0.1 localhost\n127.0.1.1 pi1.lan pi1\n10.0.0.9 printer # mine\n";
+
+/// The host pi1 at 10.0.0.1. Its fake `getent` answers from the file `answers`.
+struct Host(ShellTest);
+
+impl Host {
+    fn in_each_shell(names: &str) -> impl Iterator<Item = Self> {
+        ShellTest::in_each_shell().map(move |test| {
+            let folder = test.path_text("");
+            let own = names.split(' ').next().unwrap();
+            test.write("etc/hosts", DEBIAN_HOSTS);
+            test.write("nsswitch", "hosts: files mdns4 [NOTFOUND=return] dns myhostname");
+            test.write("names/names.sh", include_str!("../../../templates/_lib/names.sh"));
+            test.write(
+                "names/settings",
+                &format!(
+                    "cluster=c names='{names}' own_name={own} floating_address=10.0.0.100 units=db readers=proxy
+                    hosts_file={folder}/etc/hosts nsswitch_file={folder}/nsswitch resolved_socket=/none
+                    getent() {{ [ \"$2\" = 'hosts:mdns4 [NOTFOUND=return] dns' ] && grep \" $4$\" {folder}/answers; }}
+                    timeout() {{ shift; \"$@\"; }}
+                    hostname() {{ cat {folder}/own; }}
+                    ip() {{ echo \"$4 dev eth0 src $(cat {folder}/own) uid 0\"; }}
+                    systemctl() {{ echo \"$1 $3\" >>{folder}/calls; }}"
+                ),
+            );
+            test.write("own", "10.0.0.1");
+            Self(test)
+        })
+    }
+
+    /// Runs the script with these answers, and returns its lines of `/etc/hosts` without comments.
+    fn run(&self, action: &str, answers: &str) -> Vec<String> {
+        self.0.write("answers", &format!("{answers}\n"));
+        self.0.write("calls", "");
+        let (shell, script) = (self.0.shell_name(), self.0.path_text("names/names.sh"));
+        let output = self.0.run(&format!("{shell} {script} {action}"));
+        assert!(output.is_success(), "{shell}: {}", output.stderr);
+
+        let hosts = self.0.read("etc/hosts");
+        let lines = hosts.lines();
+        let kept = lines.filter_map(|line| line.strip_suffix("\t# kept by sdtd for c"));
+        kept.map(|line| line.replace('\t', " ")).collect()
+    }
+}
+
+const BOTH: &str = "10.0.0.1 pi1.local\n10.0.0.2 pi2.local";
+
+#[test]
+fn an_address_outlives_its_name_and_a_rewritten_hosts_file() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        let expected: Vec<&str> = BOTH.lines().collect();
+        assert_eq!(host.run("refresh", BOTH), expected);
+
+        host.0.write("etc/hosts", DEBIAN_HOSTS);
+        assert_eq!(host.run("refresh", ""), expected);
+        assert_eq!(host.0.read("calls"), "");
+    }
+}
+
+#[test]
+fn a_new_address_is_followed_and_reloads_the_load_balancer() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        host.run("refresh", BOTH);
+
+        let lines = host.run("refresh", "10.0.0.22 pi2.local");
+
+        assert_eq!(lines, ["10.0.0.1 pi1.local", "10.0.0.22 pi2.local"]);
+        assert_eq!(host.0.read("calls"), "try-reload-or-restart proxy\n");
+    }
+}
+
+#[test]
+fn instances_restart_when_their_own_address_is_gone() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        host.run("refresh", BOTH);
+        host.0.write("own", "10.0.0.11");
+
+        // Avahi answers with the address of Docker's bridge.
+        let lines = host.run("refresh", "172.17.0.1 pi1.local");
+
+        assert_eq!(lines, ["10.0.0.2 pi2.local", "10.0.0.11 pi1.local"]);
+        assert!(host.0.read("calls").ends_with("try-restart db\n"));
+    }
+}
+
+#[test]
+fn the_floating_address_loopback_and_garbage_are_not_taken() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        let expected = host.run("refresh", BOTH);
+        for answer in [
+            "10.0.0.100",
+            "127.0.0.1",
+            "$(reboot)",
+            "10.0.0.3 \n10.0.0.2",
+        ] {
+            let answers = format!("{answer} pi2.local");
+            assert_eq!(host.run("refresh", &answers), expected, "{answer}");
+        }
+    }
+}
+
+#[test]
+fn a_given_address_only_counts_where_a_lookup_has_no_answer() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        host.0.write("names/given", "pi2.local 10.0.0.7\n");
+        assert_eq!(host.run("load", BOTH)[1], "10.0.0.2 pi2.local");
+        assert_ne!(host.0.read("names/given"), "");
+
+        assert_eq!(host.run("load", "")[1], "10.0.0.7 pi2.local");
+        assert_eq!(host.0.read("names/given"), "");
+    }
+}
+
+#[test]
+fn the_own_name_leaves_loopback_until_the_lines_are_deleted() {
+    for host in Host::in_each_shell("pi1 printer") {
+        let lines = host.run("refresh", "10.0.0.1 pi1");
+        assert_eq!(lines, ["10.0.0.1 pi1", "10.0.0.9 printer"]);
+        let hosts = host.0.read("etc/hosts");
+        assert!(hosts.contains("\n127.0.1.1 pi1.lan\t#"), "{hosts}");
+        host.run("refresh", "10.0.0.1 pi1");
+        assert_eq!(host.0.read("etc/hosts"), hosts);
+
+        host.run("delete", "");
+        assert_eq!(host.0.read("etc/hosts"), DEBIAN_HOSTS);
+    }
+}
