@@ -42,6 +42,12 @@ const MAX_OUTPUT_LINES: usize = 20;
 const BOOT_STATE_SCRIPT: &str = "echo \"@boot $(cat /proc/sys/kernel/random/boot_id)\"\n\
     if [ -e /run/systemd/shutdown/scheduled ] || [ \"$(systemctl is-system-running 2>/dev/null)\" = stopping ]; then \
     echo @down; fi";
+/// The environment that answers the questions of debconf, needrestart, dpkg and ucf, since the
+/// command has no terminal. A configuration file that was changed on the host is kept.
+///
+/// `DPKG_FORCE` replaces dpkg's defaults, so it repeats them: `security-mac` and `downgrade`.
+const UNATTENDED_ENVIRONMENT: &str = "export DEBIAN_FRONTEND=noninteractive \
+    DPKG_FORCE=security-mac,downgrade,confold UCF_FORCE_CONFFOLD=1";
 
 /// How a maintenance has ended.
 #[derive(Debug)]
@@ -307,6 +313,14 @@ async fn run_maintenance_command(
     Err(run.to_failure(cause))
 }
 
+/// Returns the script that runs a command without input, and then prints the host's boot state.
+fn command_script(command: &str) -> String {
+    // The `echo` terminates the command's last line, which may lack a newline.
+    format!(
+        "(\n{UNATTENDED_ENVIRONMENT}\n{command}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT_STATE_SCRIPT}\n(exit $code)"
+    )
+}
+
 /// What a maintenance command has printed, and how it ended.
 struct CommandRun {
     ended: Result<Option<i32>, HostError>,
@@ -317,11 +331,7 @@ struct CommandRun {
 
 impl CommandRun {
     async fn execute(remote: &RemoteHost, task: &MaintenanceTask) -> Self {
-        // The `echo` terminates the command's last line, which may lack a newline.
-        let script = format!(
-            "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT_STATE_SCRIPT}\n(exit $code)",
-            task.command
-        );
+        let script = command_script(&task.command);
 
         let mut lines: Vec<String> = Vec::new();
         let mut is_shutting_down: Option<bool> = None;
@@ -467,5 +477,40 @@ fn fail_if_incomplete(report: &ExecutionReport) -> Result<(), RunError> {
         Err(RunError::Failed(problems))
     } else {
         Err(RunError::Unreachable(problems))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_testkit::ShellTest;
+
+    use super::*;
+
+    /// Builds a package with one configuration file, and installs it below `root/`.
+    fn install_package(test: &ShellTest, version: u32) -> String {
+        let control = format!(
+            "Package: mill\nVersion: {version}\nArchitecture: all\nMaintainer: m\nDescription: d\n"
+        );
+        test.write("mill/DEBIAN/control", &control);
+        test.write("mill/DEBIAN/conffiles", "/etc/mill.conf\n");
+        test.write("mill/etc/mill.conf", &format!("of version {version}\n"));
+
+        let command = "chmod 755 mill/DEBIAN && dpkg-deb --build mill && PATH=$PATH:/usr/sbin:/sbin \
+            dpkg --root=\"$PWD/root\" --log=log --force-not-root --install mill.deb";
+        let output = test.run(&command_script(command));
+        assert!(output.is_success(), "{}", output.stdout);
+        test.read("root/etc/mill.conf")
+    }
+
+    #[test]
+    fn an_upgrade_keeps_a_changed_configuration_file_without_asking() {
+        sdtd_testkit::require_programs(&["dpkg"]);
+        let test = ShellTest::new(&["sh"]);
+        test.write("root/var/lib/dpkg/status", "");
+        assert_eq!(install_package(&test, 1), "of version 1\n");
+        assert_eq!(install_package(&test, 2), "of version 2\n");
+
+        test.write("root/etc/mill.conf", "changed\n");
+        assert_eq!(install_package(&test, 3), "changed\n");
     }
 }

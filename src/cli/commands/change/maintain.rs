@@ -51,8 +51,8 @@ pub struct MaintainArgs {
     /// Seconds to wait for a host that reboots.
     #[arg(long, default_value_t = 900, value_name = "SECONDS", value_parser = sdtd_model::units::parse_seconds)]
     back_within: u64,
-    /// The command to run as root on each host: `-- reboot`, `-- apt-get -y upgrade`. A single argument is run by the
-    /// shell, several are a program and its arguments.
+    /// The command to run as root on each host: `-- reboot`, `-- 'apt-get update && apt-get -y upgrade'`. A single
+    /// argument is run by the shell, several are a program and its arguments.
     #[arg(required = true, last = true, value_name = "COMMAND")]
     command: Vec<String>,
     #[command(flatten)]
