@@ -15,6 +15,7 @@ use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 use crate::desired::{DesiredInstance, init_marker_path};
 use crate::hosts::firewall::FirewallPaths;
 use crate::hosts::names::NamesPaths;
+use crate::hosts::needrestart;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
 use crate::hosts::platform::python_interpreter_paths;
 use crate::hosts::preflight_fixes::PreflightFix;
@@ -99,6 +100,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         FirewallPaths::new(context.cluster, host).add_to_request(context.cluster, &mut request);
         let blocks = PreflightFix::block_locations().map(|(path, _)| path);
         request.shared_files.extend(blocks);
+        needrestart::add_to_request(&paths, &mut request);
         NamesPaths::new(context.cluster, host).add_to_request(context.cluster, &mut request);
     }
 

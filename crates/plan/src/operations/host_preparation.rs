@@ -10,6 +10,7 @@ use sdtd_plan_model::{FolderClaim, Step, format_move_records};
 use crate::desired::compare::StepCollector;
 use crate::desired::damage::is_invalid_json;
 use crate::desired::{DesiredFile, DesiredFolder, sdtd_file};
+use crate::hosts::needrestart;
 use crate::hosts::paths::{HostPaths, is_hook_path};
 use crate::hosts::role_moves;
 use crate::input::PlanError;
@@ -221,6 +222,9 @@ fn preparation_steps(
         steps.add_file(facts, &file, root.as_ref());
     }
     push_hooks(stage, &services, &paths, facts, &mut steps);
+    if let Some(file) = needrestart::desired_drop_in(&paths, facts) {
+        steps.add_file(facts, &file, root.as_ref());
+    }
 
     let mut block = Vec::new();
     for service in &services {

@@ -22,6 +22,7 @@ use sdtd_plan_model::read_marked_block;
 
 use crate::desired::damage::has_sdtd_header;
 use crate::hosts::helper_unit::{HelperKind, HelperUnit};
+use crate::hosts::needrestart;
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
 
@@ -165,6 +166,9 @@ fn ledger_from_record(
     }
     for path in &record.data {
         add_claim(path, PathClaim::Tree);
+    }
+    if let Some(path) = needrestart::written_drop_in(paths, facts) {
+        add_claim(&path, PathClaim::File);
     }
 
     let profile = paths.profile_file();
