@@ -427,6 +427,16 @@ error_codes! {
         cause: "The hosts see your SSH connection come from an address that is not under `firewall.allow`. sdtd works all the same, but browsers and clients at that address are refused.",
         remedy: "Add the address to `firewall.allow` and deploy, unless you want it to be refused.",
     }
+    WifiPowerSaving "SDTD-CHECK-14" {
+        title: "A host's Wi-Fi saves power",
+        cause: "The Wi-Fi adapter sleeps between packets. The host then responds late, and misses requests for its `.local` name.",
+        remedy: "Use a cable, or turn power saving off with the file that the message names, and reboot the host.",
+    }
+    JournalInMemory "SDTD-CHECK-15" {
+        title: "A host loses its logs at each reboot",
+        cause: "systemd's journal is only in memory, as Raspberry Pi OS sets it. Apps and some services log there, and so does the kernel.",
+        remedy: "Set `Storage=persistent` with the file that the message names, and reboot the host.",
+    }
 
     HostTaken "SDTD-OWNER-01" {
         title: "A host belongs to another cluster",

@@ -23,6 +23,10 @@ pub enum CheckKind {
     NameResolution,
     /// The value of `vm.swappiness`.
     Swappiness,
+    /// Whether a Wi-Fi interface in use saves power.
+    Wifi,
+    /// Whether systemd's journal survives a reboot.
+    Journal,
     /// Free disk space.
     Disk,
     /// Whether the planned ports are free.
@@ -70,6 +74,8 @@ impl CheckKind {
             Self::PrivateAddresses => "addresses",
             Self::NameResolution => "names",
             Self::Swappiness => "swappiness",
+            Self::Wifi => "wi-fi",
+            Self::Journal => "journal",
             Self::Disk => "disk",
             Self::Ports => "ports",
             Self::Memory => "memory",

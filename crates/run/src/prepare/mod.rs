@@ -34,6 +34,7 @@ mod reinitialization;
 mod request;
 mod resources;
 mod security;
+mod system_settings;
 
 use tracing::debug;
 
@@ -59,6 +60,7 @@ pub use prepared_plan::{DriftPolicy, PreparedPlan};
 pub use recovery::wait_for_recovery;
 pub use request::{DataMoveOptions, DataRemoval, DeployOptions, Request, RequestedAction};
 pub(crate) use security::prepare_security;
+pub use system_settings::check_system_settings;
 
 use planner::RequestPlanner;
 

@@ -16,7 +16,7 @@ use sdtd_run::Observed;
 use sdtd_run::observe::{check_certificates, observe_reachable};
 use sdtd_run::prepare::{
     Request, RequestedAction, check_apt_packages, check_connections, check_local_tools,
-    check_operator_access,
+    check_operator_access, check_system_settings,
 };
 
 use crate::cli::args::global::GlobalArgs;
@@ -106,6 +106,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let certificates = check_certificates(&run.session, &observed);
     let tools = check_local_tools(&run.session, input).await;
     let exposures = current_exposures(input).map_err(CommandFailure::from);
+    let settings = check_system_settings(&run.session, input).await;
     let boards = check_boards(&run, &observed).await;
     let cluster = run.session.inventory.name.to_string();
     let sudo_users = global
@@ -114,6 +115,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     run.close().await;
 
     let mut checks = checks?;
+    checks.extend(settings);
     checks.extend(boards);
     checks.extend(connections?);
     checks.extend(access);
