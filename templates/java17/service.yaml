@@ -2,18 +2,19 @@ title: Java 17 runtime
 # For services that don't run on the cluster's newer Java (`at_most`). A test keeps its sources the same as those of `java`.
 user: root
 versions:
-  "17": { values: { release: "17.0.21.1_2", tag: "17.0.21.1%2B2" } }
+  "17": { upgrade_from: ["17.0"], values: &newest { major: "17", release: "17.0.21.1_2", tag: "17.0.21.1%2B2" } }
+  "17.0.21": { upgrade_from: ["17"], values: *newest }
 package:
   link: /opt/java17
   checksums: packages/checksums.txt
   file_names:
-    - "OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_*.tar.gz"
-    - "OpenJDK{{ version }}U-jdk_{{ arch.short }}_linux_*.tar.gz"
+    - "OpenJDK{{ release.major }}U-jre_{{ arch.short }}_linux_*{{ '' if version == release.major else '_' ~ version ~ '*' }}.tar.gz"
+    - "OpenJDK{{ release.major }}U-jdk_{{ arch.short }}_linux_*{{ '' if version == release.major else '_' ~ version ~ '*' }}.tar.gz"
   chosen_by: source
   sources:
     - archive:
-        url: "https://github.com/adoptium/temurin{{ version }}-binaries/releases/download/jdk-{{ release.tag }}/OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_hotspot_{{ release.release }}.tar.gz"
-        sums: "https://github.com/adoptium/temurin{{ version }}-binaries/releases/download/jdk-{{ release.tag }}/OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_hotspot_{{ release.release }}.tar.gz.sha256.txt"
+        url: "https://github.com/adoptium/temurin{{ release.major }}-binaries/releases/download/jdk-{{ release.tag }}/OpenJDK{{ release.major }}U-jre_{{ arch.short }}_linux_hotspot_{{ release.release }}.tar.gz"
+        sums: "https://github.com/adoptium/temurin{{ release.major }}-binaries/releases/download/jdk-{{ release.tag }}/OpenJDK{{ release.major }}U-jre_{{ arch.short }}_linux_hotspot_{{ release.release }}.tar.gz.sha256.txt"
     - jlink:
         modules:
           [java.base, java.compiler, java.desktop, java.instrument, java.logging, java.management, java.management.rmi,

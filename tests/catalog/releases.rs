@@ -204,3 +204,10 @@ fn the_second_java_has_the_sources_of_the_first() {
     });
     assert_eq!(first, second);
 }
+
+#[test]
+fn a_patch_of_the_older_java_needs_no_second_one() {
+    let services = format!("java: {{ version: 17.0.21 }}, {MIXED_JAVA_SERVICES}");
+    let hosts = Hosts::new(["trixie"; 3], &services);
+    assert!(!hosts.cluster.services.contains_key("java17"));
+}

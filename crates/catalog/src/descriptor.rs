@@ -216,17 +216,32 @@ impl ServiceDescriptor {
         })
     }
 
+    /// Whether the package is a Java runtime, which `jlink` can build.
+    #[must_use]
+    pub fn is_java_runtime(&self) -> bool {
+        let mut sources = self.package.iter().flat_map(|package| &package.sources);
+        sources.any(|source| matches!(source, PackageSourceSpec::Jlink { .. }))
+    }
+
+    /// Whether a version demands a patch of a Java runtime, as `21.0.13` does. Any patch serves `21`.
+    #[must_use]
+    pub fn is_runtime_patch(&self, version: &str) -> bool {
+        self.is_java_runtime() && release_line(version).is_some()
+    }
+
     /// Whether a source can supply this version. For a patch that is not listed, there is no lock
     /// file and no checksum, so the source must get its checksums from upstream.
     #[must_use]
     pub fn can_fetch_version(&self, source: &PackageSourceSpec, version: &str) -> bool {
+        let has_upstream_checksums = matches!(
+            source,
+            PackageSourceSpec::Archive { sums: Some(_), .. }
+                | PackageSourceSpec::Archives { .. }
+                | PackageSourceSpec::Go { .. }
+        );
+        // The URL of a runtime has a build number, which is only known for listed patches.
         self.versions.contains_key(version)
-            || matches!(
-                source,
-                PackageSourceSpec::Archive { sums: Some(_), .. }
-                    | PackageSourceSpec::Archives { .. }
-                    | PackageSourceSpec::Go { .. }
-            )
+            || has_upstream_checksums && !self.is_runtime_patch(version)
     }
 
     /// Returns the first version that the release of Linux with this code name has, if any does.

@@ -16,6 +16,15 @@ pub fn is_older_version(a: &str, b: &str) -> bool {
     version_numbers(a) < version_numbers(b)
 }
 
+/// Whether a version is newer than `limit` in the numbers that `limit` has: 17.0.2 does not exceed 17.
+#[must_use]
+pub fn exceeds_version(version: &str, limit: &str) -> bool {
+    let limit = version_numbers(limit);
+    let mut numbers = version_numbers(version);
+    numbers.truncate(limit.len());
+    numbers > limit
+}
+
 /// Returns the line of a patch: `3.9` for `3.9.1`; `None` unless the version is three numbers.
 #[must_use]
 pub fn release_line(version: &str) -> Option<&str> {

@@ -19,7 +19,7 @@ pub struct FactsRequest {
     pub store: String,
     /// Files, links and folders to inspect.
     pub paths: BTreeSet<String>,
-    /// Foreign files that contain marked blocks of sdtd. Symlinks to them are followed.
+    /// Foreign files to read, such as those with marked blocks of sdtd. Symlinks to them are followed.
     #[serde(default)]
     pub shared_files: BTreeSet<String>,
     /// Paths whose file systems' space is measured.

@@ -11,19 +11,20 @@ pub(crate) struct InstalledJdk {
     pub(crate) version: String,
 }
 
-/// Returns the first JDK of this major version. The error lists the installed versions.
-pub(crate) fn find_jdk(major: &str, homes: &[PathBuf]) -> Result<InstalledJdk, String> {
+/// Returns the first JDK of a major version such as `17`; for a patch such as `17.0.3`, the first
+/// that has at least this patch. The error lists the installed versions.
+pub(crate) fn find_jdk(version: &str, homes: &[PathBuf]) -> Result<InstalledJdk, String> {
     let mut other_versions = Vec::new();
     for home in homes {
         match InstalledJdk::open(home) {
-            Some(jdk) if major_version(&jdk.version) == major_version(major) => return Ok(jdk),
+            Some(jdk) if jdk.provides(version) => return Ok(jdk),
             Some(jdk) => other_versions.push(format!("{} in {}", jdk.version, home.display())),
             None => {}
         }
     }
 
     other_versions.dedup();
-    let wanted = format!("this needs a JDK {} with jlink", major_version(major));
+    let wanted = format!("this needs a JDK {version} with jlink");
     Err(match other_versions[..] {
         [] => format!("{wanted}, but none is installed here"),
         _ => format!(
@@ -50,6 +51,12 @@ pub(crate) fn candidate_homes() -> Vec<PathBuf> {
 }
 
 impl InstalledJdk {
+    fn provides(&self, version: &str) -> bool {
+        let major = major_version(version);
+        major_version(&self.version) == major
+            && (version == major || leading_numbers(&self.version) >= leading_numbers(version))
+    }
+
     /// Reads the version of the JDK in a folder; `None` if there is none with `jlink`.
     fn open(home: &Path) -> Option<Self> {
         if !home.join("bin/jlink").is_file() {
@@ -72,6 +79,13 @@ impl InstalledJdk {
             version,
         })
     }
+}
+
+/// Returns the numbers before a version's build: 17, 0 and 15 of `17.0.15+6`.
+fn leading_numbers(version: &str) -> Vec<u64> {
+    let mut parts = version.split(|c: char| !c.is_ascii_digit() && c != '.');
+    let numbers = parts.next().unwrap_or_default().split('.');
+    numbers.filter_map(|number| number.parse().ok()).collect()
 }
 
 /// Returns the major version: 17 of `17.0.15+6`, 8 of `1.8.0_402`.
@@ -112,6 +126,8 @@ mod tests {
             }
         );
         assert_eq!(find_jdk("17.0.3", &homes).unwrap(), jdk);
+        assert_eq!(find_jdk("17.0.15", &homes).unwrap(), jdk);
+        assert!(find_jdk("17.0.16", &homes).is_err());
         let why = find_jdk("21", &homes).unwrap_err();
         assert!(
             why.starts_with("this needs a JDK 21 with jlink, but only 1.8.0_402 in"),

@@ -324,6 +324,9 @@ fn finish_start_up(simulator: &Simulator) {
 pub fn make_folder(state: &mut FakeHostState, path: &str) {
     let above = path.match_indices('/').filter(|(at, _)| *at > 0);
     for folder in above.map(|(at, _)| &path[..at]).chain([path]) {
+        if state.links.contains_key(folder) {
+            continue;
+        }
         let fresh = || DirFact {
             mode: "0755".to_owned(),
             owner: "root".to_owned(),

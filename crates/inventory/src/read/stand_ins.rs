@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
 
-use sdtd_catalog::release_line::is_older_version;
+use sdtd_catalog::release_line::exceeds_version;
 use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::id::ServiceName;
 
@@ -43,7 +43,7 @@ pub fn assign_stand_ins(
         let version = folder.descriptor.version_spec(&services[name].version);
         for (need, newest) in version.into_iter().flat_map(|version| &version.at_most) {
             let needed = services.get(need);
-            if !needed.is_some_and(|needed| is_older_version(newest, &needed.version)) {
+            if !needed.is_some_and(|needed| exceeds_version(&needed.version, newest)) {
                 continue;
             }
             let Some((stand_in, stand_in_folder)) = find_stand_in(catalog, need, newest) else {

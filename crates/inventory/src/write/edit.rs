@@ -70,6 +70,18 @@ pub fn set_keyword(text: &str, path: &[&str], word: &str) -> Result<String, Edit
     set_value(text, path, word, Json::from(word))
 }
 
+/// Adds an empty map at a path of keys in a YAML text, unless the last key exists.
+///
+/// # Errors
+/// As [`set_scalar`].
+pub fn add_missing_map(text: &str, path: &[&str]) -> Result<String, EditError> {
+    let (root, _) = tree::parse_yaml(text).map_err(|finding| EditError::NotYaml(finding.cause))?;
+    if root.find_path(path).is_some() {
+        return Ok(text.to_owned());
+    }
+    set_value(text, path, "{}", Json::Object(serde_json::Map::new()))
+}
+
 /// Sets the list at a path of keys in a YAML text, and returns the new text. An existing list can
 /// only be extended. A single value becomes a list, and a missing last key is added.
 ///

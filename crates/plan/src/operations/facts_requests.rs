@@ -23,6 +23,7 @@ use crate::packages;
 use crate::placement::Placement;
 use crate::render::context::RenderContext;
 use crate::transitions::generated_values::with_generated_values;
+use crate::transitions::runtime_patches::release_file;
 
 use super::drain::drain_markers;
 
@@ -109,6 +110,8 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         request.users.extend(context.system_user(host, service));
         let link = packages::package_link(context.catalog, service, &paths);
         request.paths.extend(link);
+        let release = release_file(context.catalog, service, &paths);
+        request.shared_files.extend(release);
         let wanted = &context.cluster.services[service];
         if packages::uses_wheels(context.catalog, wanted) || !wanted.libraries.is_empty() {
             request.markers.extend(python_interpreter_paths());

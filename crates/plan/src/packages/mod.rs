@@ -441,18 +441,18 @@ fn undamaged_name(name: &str, facts: &HostFacts) -> String {
 }
 
 /// Returns the apt packages that can install a service; `None` if it has none, or the inventory
-/// chose another source.
+/// chose another source. A runtime's patch has none, since the distribution decides on its patch.
 #[must_use]
 pub(crate) fn apt_packages(
     catalog: &Catalog,
     service: &Service,
     arch: CpuArchitecture,
 ) -> Option<AptPackages> {
-    let package = catalog
-        .service_folder(&service.name)?
-        .descriptor
-        .package
-        .as_ref()?;
+    let descriptor = &catalog.service_folder(&service.name)?.descriptor;
+    let package = descriptor.package.as_ref()?;
+    if descriptor.is_runtime_patch(&service.version) {
+        return None;
+    }
 
     allowed_sources(package, service).find_map(|source| match source {
         descriptor::PackageSourceSpec::Distribution { packages, home, .. } => {

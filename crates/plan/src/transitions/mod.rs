@@ -17,6 +17,7 @@ pub(crate) mod kept_versions;
 pub(crate) mod migrations;
 pub(crate) mod packages_in_use;
 pub(crate) mod relocation;
+pub(crate) mod runtime_patches;
 pub(crate) mod secret_settings;
 pub(crate) mod security_steps;
 pub(crate) mod version_advice;

@@ -16,6 +16,7 @@ use crate::input::PlanInput;
 
 use super::finalization::recorded_versions;
 use super::migrations::has_unfinished_migration;
+use super::runtime_patches::newer_runtime_patch;
 use super::versions::possible_upgrades;
 
 /// A version that is newer than the one that a service runs, with the commands to upgrade to it.
@@ -27,6 +28,9 @@ pub struct NewerVersion {
     pub version: String,
     /// The commands that upgrade to the version, in order.
     pub commands: Vec<String>,
+    /// Whether the commands only have an effect once the hosts' distribution has the version.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub depends_on_distribution: bool,
 }
 
 impl fmt::Display for NewerVersion {
@@ -36,7 +40,11 @@ impl fmt::Display for NewerVersion {
             f,
             "newer: {} {}, with `{commands}`",
             self.service, self.version
-        )
+        )?;
+        if self.depends_on_distribution {
+            f.write_str("; if this line stays, the hosts' Linux does not have that patch yet")?;
+        }
+        Ok(())
     }
 }
 
@@ -70,7 +78,7 @@ pub(crate) fn support_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 /// reach.
 ///
 /// Left out are packages without processes, whose versions depend on the services that use them,
-/// and services in the middle of an upgrade or a migration.
+/// and services in the middle of an upgrade or a migration. For a Java runtime, a patch is named.
 #[must_use]
 pub(crate) fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
     let services = &input.cluster.services;
@@ -82,7 +90,11 @@ pub(crate) fn newer_versions(input: PlanInput<'_>) -> Vec<NewerVersion> {
             .iter()
             .all(|known| known.runs == service.version && known.finalized == known.runs)
             && !has_unfinished_migration(input, service);
-        if folder.descriptor.roles.is_empty() || recorded.is_empty() || !is_settled {
+        if recorded.is_empty() || !is_settled {
+            continue;
+        }
+        if folder.descriptor.roles.is_empty() {
+            newer.extend(newer_runtime_patch(input, &folder.descriptor, service));
             continue;
         }
 
@@ -106,6 +118,7 @@ fn direct_upgrades(descriptor: &ServiceDescriptor, service: &Service) -> Vec<New
             service: service.name.clone(),
             version: version.to_owned(),
             commands: vec![format!("sdtd upgrade {} {version}", service.name)],
+            depends_on_distribution: false,
         })
         .collect()
 }

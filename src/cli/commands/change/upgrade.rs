@@ -4,6 +4,8 @@
 use clap::{Args, ValueHint};
 
 use crate::failure::{CommandFailure, FailureKind};
+use sdtd_catalog::Catalog;
+use sdtd_inventory::edit::add_missing_map;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
@@ -61,13 +63,7 @@ enum UpgradeAction {
 pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs) -> CommandResult {
     let (UpgradeRequest { service, upgrade }, inventory) = parse_request(args)?;
     let (opened, edit) = open_with_edit(global, &inventory, |catalog, text| match &upgrade {
-        UpgradeAction::Version(version) => {
-            // Resolve a release line such as 3.9 to its newest patch. Written into the inventory as
-            // it is, the line would keep the running patch.
-            let folder = catalog.service_folder(&service);
-            let newest = folder.and_then(|f| f.descriptor.newest_version_named(version));
-            set_setting(text, service.as_str(), "version", newest.unwrap_or(version))
-        }
+        UpgradeAction::Version(version) => set_version(catalog, text, &service, version),
         UpgradeAction::Finalized => Ok(text.to_owned()),
     })?;
     if !opened.loaded.cluster.services.contains_key(&service) {
@@ -88,6 +84,28 @@ pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs)
     let request = args.roll_args.request(action);
     let change = RequestedChange { request, edit };
     apply_request(global, run, change, &args.timings).await
+}
+
+/// Returns the inventory's text with another version of a service.
+fn set_version(
+    catalog: &Catalog,
+    text: &str,
+    service: &ServiceName,
+    version: &str,
+) -> Result<String, CommandFailure> {
+    let descriptor = catalog.service_folder(service).map(|f| &f.descriptor);
+
+    // Most inventories leave out the runtime that their services need. If it can't be added,
+    // `set_setting` fails too, and says what to write.
+    let with_runtime = descriptor
+        .filter(|descriptor| descriptor.is_java_runtime())
+        .and_then(|_| add_missing_map(text, &["services", service.as_str()]).ok());
+    let text = with_runtime.as_deref().unwrap_or(text);
+
+    // Resolve a release line such as 3.9 to its newest patch. Written into the inventory as it is,
+    // the line would keep the running patch.
+    let newest = descriptor.and_then(|descriptor| descriptor.newest_version_named(version));
+    set_setting(text, service.as_str(), "version", newest.unwrap_or(version))
 }
 
 /// Separates service, version and inventory in the positional arguments.
@@ -156,6 +174,19 @@ mod tests {
             UpgradeAction::Version(version) => (Some(version), file),
             UpgradeAction::Finalized => (None, file),
         })
+    }
+
+    #[test]
+    fn a_runtime_that_the_inventory_leaves_out_is_added_with_its_version() {
+        let catalog = Catalog::load(&[]).unwrap();
+        let mut services = catalog.iter();
+        let runtime = services.find(|(_, folder)| folder.descriptor.is_java_runtime());
+        let (name, _) = runtime.unwrap();
+
+        let text = set_version(&catalog, "services:\n  db: {}\n", name, "99.0.1").unwrap();
+        let expected = format!("services:\n  {name}: {{ version: 99.0.1 }}\n  db: {{}}\n");
+        assert_eq!(text, expected);
+        assert!(set_version(&catalog, &text, &"other".parse().unwrap(), "1").is_err());
     }
 
     #[test]
