@@ -5,7 +5,7 @@ needs: [python, postgresql, haproxy]
 versions: { "3.3.2": {} }
 package:
   link: /opt/airflow
-  sources: [{ wheels: { lock: "packages/{{ version }}.lock", into: lib } }]
+  sources: [{ wheels: { lock: "packages/{{ version }}.lock", into: lib, python: ["3.11", "3.12", "3.13", "3.14"] } }]
 config:
   # Keys are written as `section.key`.
   known_keys: config.txt

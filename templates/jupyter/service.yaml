@@ -10,7 +10,7 @@ uses: [kafka.bootstrap, kafka.secure, postgresql.servers, cassandra.hosts, cassa
 versions: { "4": {} }
 package:
   link: /opt/jupyter
-  sources: [{ wheels: { lock: "packages/{{ version }}.lock", into: lib } }]
+  sources: [{ wheels: { lock: "packages/{{ version }}.lock", into: lib, python: ["3.11", "3.12", "3.13", "3.14"] } }]
 ignored_env:
   PYTHONPATH: name libraries with `python:`, and put your own modules beside the notebooks
   JUPYTER_TOKEN: the login is `password:`

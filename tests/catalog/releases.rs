@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use sdtd_catalog::Catalog;
 use sdtd_facts::Facts;
 use sdtd_inventory::Cluster;
+use sdtd_model::error_code::ErrorCode;
 use sdtd_plan::{
-    PlanInput, apt_package_check, choose_versions, missing_apt_packages, plan_of_facts,
+    PlanError, PlanInput, apt_package_check, choose_versions, missing_apt_packages, plan_of_facts,
     release_change_warnings,
 };
 use sdtd_plan_model::{Plan, Step};
@@ -210,4 +211,20 @@ fn a_patch_of_the_older_java_needs_no_second_one() {
     let services = format!("java: {{ version: 17.0.21 }}, {MIXED_JAVA_SERVICES}");
     let hosts = Hosts::new(["trixie"; 3], &services);
     assert!(!hosts.cluster.services.contains_key("java17"));
+}
+
+#[test]
+fn a_service_is_refused_on_a_host_whose_python_its_lock_lacks() {
+    let releases = ["jammy", "noble", "bookworm"];
+    for host in ["b", "c"] {
+        Hosts::new(releases, &format!("jupyter: {{ servers: [{host}] }}")).plan();
+    }
+
+    let hosts = Hosts::new(releases, "jupyter: { servers: [a] }");
+    let result = plan_of_facts(&hosts.cluster, &hosts.catalog, &hosts.facts);
+    let Err(PlanError::Blocked(problems)) = result else {
+        panic!("the plan is not blocked");
+    };
+    let codes: Vec<_> = problems.iter().map(|problem| problem.code).collect();
+    assert_eq!(codes, [ErrorCode::PythonUnsupported]);
 }

@@ -641,6 +641,10 @@ pub enum PackageSourceSpec {
         lock: String,
         /// The directory inside the package for the wheels.
         into: String,
+        /// The versions of Python for which the lock file has all wheels, such as `["3.13"]`. A host
+        /// with another version is refused. By default, every version is tried.
+        #[serde(default)]
+        python: Vec<String>,
     },
     /// A program that the `go` client builds for the hosts' architecture, as `bin/<name>`.
     /// For services that are written in Go.

@@ -437,6 +437,11 @@ error_codes! {
         cause: "systemd's journal is only in memory, as Raspberry Pi OS sets it. Apps and some services log there, and so does the kernel.",
         remedy: "Set `Storage=persistent` with the file that the message names, and reboot the host.",
     }
+    PythonUnsupported "SDTD-CHECK-16" {
+        title: "A service does not support a host's Python",
+        cause: "The service's libraries are locked for certain versions of Python, and the host's release of Linux has another.",
+        remedy: "Run the service on hosts with Debian 12 or 13, or with Raspberry Pi OS.",
+    }
 
     HostTaken "SDTD-OWNER-01" {
         title: "A host belongs to another cluster",

@@ -36,8 +36,8 @@ use crate::view::cluster_view::cluster_view;
 /// Runs the preflight checks that can save the user a download.
 ///
 /// Foreign things always count. The other checks count only if the run `will_download`, and for a
-/// deployed cluster only those of memory and jobs: any other obstacle there may belong to the
-/// cluster, and be removed by the plan.
+/// deployed cluster only those of memory, jobs and Python: any other obstacle there may belong to
+/// the cluster, and be removed by the plan.
 ///
 /// # Errors
 /// [`PlanError::Refused`] if something that sdtd did not create is in the way,
@@ -50,7 +50,12 @@ pub fn check_before_downloads(input: PlanInput<'_>, will_download: bool) -> Resu
     }
 
     if input.records().next().is_some() {
-        checks.retain(|check| matches!(check.kind, CheckKind::Memory | CheckKind::Jobs));
+        checks.retain(|check| {
+            matches!(
+                check.kind,
+                CheckKind::Memory | CheckKind::Jobs | CheckKind::Python
+            )
+        });
     }
     let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);
     if blocked.is_empty() {

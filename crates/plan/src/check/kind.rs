@@ -53,6 +53,8 @@ pub enum CheckKind {
     Firewall,
     /// Whether the distribution has the required packages.
     Packages,
+    /// Whether the services' wheels are locked for the host's Python.
+    Python,
     /// Whether the native code in packages can run on the host.
     NativeCode,
     /// Whether the operator's machine has the tools that fetch the host's packages.
@@ -89,6 +91,7 @@ impl CheckKind {
             Self::Connections => "connections",
             Self::Firewall => "firewall",
             Self::Packages => "packages",
+            Self::Python => "python",
             Self::NativeCode => "native code",
             Self::Tools => "tools",
             Self::Board => "board",

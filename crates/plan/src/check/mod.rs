@@ -32,6 +32,7 @@ mod outside_access;
 pub(crate) mod placement_conflicts;
 mod ports_and_memory;
 mod private_addresses;
+mod python_version;
 pub(crate) mod security_notes;
 pub(crate) mod single_instances;
 mod system;
@@ -176,6 +177,7 @@ fn host_checks(
         context, host, facts, desired,
     )];
     all.extend(system::system_checks(context, host, facts, desired));
+    all.extend(python_version::python_checks(context, &host.name, facts));
     all.extend(ports_and_memory::port_checks(context, host, facts, desired));
     all.push(ports_and_memory::memory_check(context, &host.name, desired));
     all.extend(exposed_secrets::exposed_secret_checks(

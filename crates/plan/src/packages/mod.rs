@@ -405,6 +405,21 @@ pub(crate) fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
         })
 }
 
+/// Returns the versions of Python to which a service's wheels are limited; `None` without a limit.
+#[must_use]
+pub(crate) fn supported_pythons<'a>(
+    catalog: &'a Catalog,
+    service: &'a Service,
+) -> Option<&'a [String]> {
+    let folder = catalog.service_folder(&service.name)?;
+    let package = folder.descriptor.package.as_ref()?;
+    let versions = allowed_sources(package, service).find_map(|source| match source {
+        descriptor::PackageSourceSpec::Wheels { python, .. } => Some(python.as_slice()),
+        _ => None,
+    });
+    versions.filter(|versions| !versions.is_empty() && service.package.is_none())
+}
+
 /// Returns twelve hex digits that identify a service's wheels by lock file and Python version;
 /// `None` if the service uses no wheels. They replace the archive's hash in the package's name,
 /// since pip's own files differ between machines.
@@ -642,7 +657,7 @@ pub fn package_request(
                 let into = text(into)?;
                 artifact::PackageSource::Maven { lock, into }
             }
-            descriptor::PackageSourceSpec::Wheels { lock, into } => {
+            descriptor::PackageSourceSpec::Wheels { lock, into, .. } => {
                 artifact::PackageSource::Wheels(artifact::WheelSet {
                     lock: lock_text(lock)?,
                     python_version: python_version.clone(),
