@@ -6,6 +6,7 @@ mod cluster_lock;
 mod drills;
 mod earlier_version;
 mod foreign_files;
+mod host_order;
 mod interruptions;
 mod invariants;
 mod malformed_input;

@@ -68,7 +68,7 @@ fn inventory_without(service: &ServiceName, catalog: &Catalog) -> String {
 
 /// Gives the hosts much memory, and the packages of their distribution that the inventory needs.
 /// Gives the operator its wheels.
-fn prepare_hosts(simulator: &Simulator) {
+pub(super) fn prepare_hosts(simulator: &Simulator) {
     let platform = host_platform(&plans::bare(&"a".parse().unwrap(), 1));
     for (name, service) in &simulator.cluster().services {
         if let Some(hash) = wheels_hash_of_service(&simulator.catalog, service, &platform) {
@@ -136,14 +136,14 @@ async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult 
 }
 
 /// Deploys, and asserts that nothing is left to do.
-async fn deploy(simulator: &mut Simulator) -> RunResult {
+pub(super) async fn deploy(simulator: &mut Simulator) -> RunResult {
     let result = run_request(simulator, &simulator.request()).await;
     assert!(result.report.is_complete(), "{:?}", result.report);
     assert_up_to_date(simulator).await;
     result
 }
 
-async fn assert_up_to_date(simulator: &mut Simulator) {
+pub(super) async fn assert_up_to_date(simulator: &mut Simulator) {
     let next = run_request(simulator, &Request::default()).await.plan;
     assert!(next.is_empty(), "{}", plan_text(&next, PlanDetail::Full));
 }

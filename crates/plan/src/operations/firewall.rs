@@ -192,8 +192,11 @@ fn hosts_file(
     known: &KnownAddresses<'_>,
     leavers: Leavers,
 ) -> DesiredFile {
+    let mut hosts: Vec<&Host> = hosts_of(stage.context.cluster, leavers).collect();
+    hosts.sort_by_key(|host| &host.name);
+
     let mut text = String::new();
-    for host in hosts_of(stage.context.cluster, leavers) {
+    for host in hosts {
         let admitted = paths.admitted_addresses(facts, &host.name);
         let is_off = !stage.context.facts.contains_key(&host.name);
         let addresses = if is_off && admitted.contains(&host.address.as_str()) {

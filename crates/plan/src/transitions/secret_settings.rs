@@ -72,12 +72,14 @@ impl SecretSetting<'_> {
         placement: &Placement,
     ) -> Vec<&'c HostName> {
         let hosts = cluster.listed_hosts().map(|(name, _)| name);
-        let (mut keepers, others): (Vec<_>, Vec<_>) = hosts.partition(|host| {
+        let (mut keepers, mut others): (Vec<_>, Vec<_>) = hosts.partition(|host| {
             placement
                 .instances_on(host)
                 .any(|id| id.service == *self.service)
         });
 
+        // By name, so that a new order of `hosts:` moves no secret.
+        others.sort();
         let majority = cluster.listed_hosts().count() / 2 + 1;
         keepers.extend(
             others

@@ -26,7 +26,7 @@ use super::diagram::Diagram;
 pub struct ClusterDescription {
     /// The instances, and those of their probes that only connect to ports.
     pub view: ClusterView,
-    /// The hosts, in the inventory's order.
+    /// The hosts, by name.
     pub hosts: Vec<HostDescription>,
     /// The metrics of the roles.
     pub metrics: RoleMetrics,
@@ -113,7 +113,10 @@ pub(crate) fn describe_cluster(
     let mut metrics = RoleMetrics::collect_from_catalog(catalog, &view);
     metrics.0.retain(|(_, spec)| !spec.probe.runs_hook());
 
-    let hosts = cluster.listed_hosts().map(|(name, host)| HostDescription {
+    // The description is a file on the hosts, which must not change with the order of `hosts:`.
+    let mut sorted = cluster.clone();
+    sorted.hosts.sort_keys();
+    let hosts = sorted.listed_hosts().map(|(name, host)| HostDescription {
         name: name.clone(),
         address: host.address.clone(),
         state_folder: HostPaths::new(cluster, host).state_folder(),
@@ -128,7 +131,7 @@ pub(crate) fn describe_cluster(
             context.placement.instances_on(own_host),
         )
         .planned_mb,
-        diagram: Diagram::new(cluster, catalog, &view),
+        diagram: Diagram::new(&sorted, catalog, &view),
         exposures: list_exposures(context, cluster.firewall.as_ref())
             .inspect_err(|error| tracing::debug!(%error, "could not tell what is open"))
             .unwrap_or_default(),
