@@ -62,7 +62,7 @@ services:
         time_format: rfc3339
 
   # The serving layer. The front end and `charts:` work without Grafana.
-  grafana: { servers: [pi3, pi5], dashboards: ./grafana/dashboards, alerts: ./grafana/alerts }
+  grafana: { servers: [pi4, pi5], dashboards: ./grafana/dashboards, alerts: ./grafana/alerts }
 
 topics:
   weather_data_v2: { partitions: 3 }  # observations, as they were collected

@@ -1,6 +1,7 @@
 //! The built-in services: what their templates render to, and the rules that each must follow.
 
 mod apps;
+mod board_memory;
 mod config_keys;
 mod descriptors;
 mod error_messages;

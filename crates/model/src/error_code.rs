@@ -303,7 +303,7 @@ error_codes! {
     SshMissing "SDTD-SSH-06" {
         title: "This machine has no `ssh`",
         cause: "sdtd reaches hosts with OpenSSH's client, which is not in the `PATH`.",
-        remedy: "Install it, on Debian with `sudo apt-get install openssh-client`.",
+        remedy: "Install it with the command in the message, such as `sudo apt-get install openssh-client`.",
     }
 
     SudoDenied "SDTD-HOST-01" {
@@ -364,8 +364,8 @@ error_codes! {
 
     MemoryTooSmall "SDTD-CHECK-01" {
         title: "A host has too little memory",
-        cause: "The heaps of all instances on the host, and what processes need besides, exceed the memory that may be used.",
-        remedy: "Write a smaller `heap:`, place a service on fewer hosts, or use a larger host.",
+        cause: "The heaps of all instances on the host, and what processes need besides, exceed the memory that may be used. Or the host has less than its `memory:` says.",
+        remedy: "Write a smaller `heap:`, place a service on fewer hosts, or use a larger host. Correct a `memory:` that is too large.",
     }
     DiskTooFull "SDTD-CHECK-02" {
         title: "A disk has too little free space",

@@ -96,8 +96,8 @@ pub use packages::{
 };
 pub use placement::Placement;
 pub use planner::{
-    assumed_facts, host_checks, missing_marker_warnings, plan, plan_of_facts, removal_refusals,
-    rendered_files,
+    assumed_board_facts, assumed_facts, host_checks, missing_marker_warnings, plan, plan_of_facts,
+    removal_refusals, rendered_files,
 };
 pub use planning_context::planned_placement;
 pub use preparation::{

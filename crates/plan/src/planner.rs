@@ -20,7 +20,7 @@ use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, HostFacts};
-use sdtd_inventory::{Cluster, Firewall};
+use sdtd_inventory::{Cluster, Firewall, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
@@ -50,6 +50,7 @@ use crate::operations::schedule::append_waves;
 use crate::operations::service_removal;
 use crate::placement::Placement;
 use crate::placement::heaps::HeapSizes;
+use crate::placement::heaps::reported_memory_of_board;
 use crate::placement::scaling_stages::{ScalingStage, scaling_stages};
 use crate::planning_context::{
     desired_instances, planned_placement, render_context, with_final_phase, with_render_context,
@@ -288,10 +289,15 @@ fn append_in_sequence(plan: &mut Plan, waves: impl IntoIterator<Item = Wave>) {
 /// A host's warnings are shown when the host gets its first files or a new instance. After that
 /// they would repeat with every command and hide new warnings; `sdtd check` still shows them.
 fn is_worth_a_warning(check: &HostCheck, input: PlanInput<'_>, plan: &Plan) -> bool {
-    // These warnings concern what the plan itself exposes, or leaves undone.
+    // These warnings concern what the plan itself exposes, overcommits, or leaves undone.
     let is_about_the_plan = matches!(
         check.code,
-        Some(ErrorCode::SecretExposed | ErrorCode::OutsideAccess | ErrorCode::MarkedBlockDamaged)
+        Some(
+            ErrorCode::SecretExposed
+                | ErrorCode::OutsideAccess
+                | ErrorCode::MarkedBlockDamaged
+                | ErrorCode::MemoryTooSmall
+        )
     );
     let facts = input.facts.get(&check.host);
     is_about_the_plan
@@ -324,6 +330,18 @@ pub fn assumed_facts(cluster: &Cluster) -> Facts {
             .resolves
             .insert(name.to_string(), host.address.clone());
         all.insert(name.clone(), facts);
+    }
+    all
+}
+
+/// Like [`assumed_facts`], but each host over SSH reports what a real board of its size does.
+#[must_use]
+pub fn assumed_board_facts(cluster: &Cluster) -> Facts {
+    let mut all = assumed_facts(cluster);
+    for (name, facts) in &mut all {
+        if matches!(cluster.hosts[name].connection, HostConnection::Ssh { .. }) {
+            facts.memory_mb = reported_memory_of_board(facts.memory_mb);
+        }
     }
     all
 }

@@ -334,7 +334,7 @@ key_table! {
     Memory => inventory_key(
         "memory",
         InventoryKeyType::Size,
-        "The memory that may be used, such as `1G` or `900M`; what the host reports if not given.",
+        "The memory that may be used, such as `1G` or `900M`, and at most the size of the host; what the host reports if not given.",
     ),
     Root => inventory_key(
         "root",

@@ -31,7 +31,7 @@ pub fn memory_budget<'a>(
         });
     }
 
-    let total_mb = context.host_memory_mb(host);
+    let total_mb = context.available_memory_mb(host);
     MemoryBudget {
         host: host.clone(),
         total_mb,

@@ -179,7 +179,9 @@ fn host_checks(
     all.extend(system::system_checks(context, host, facts, desired));
     all.extend(python_version::python_checks(context, &host.name, facts));
     all.extend(ports_and_memory::port_checks(context, host, facts, desired));
-    all.push(ports_and_memory::memory_check(context, &host.name, desired));
+    all.push(ports_and_memory::memory_check(
+        context, host, facts, desired,
+    ));
     all.extend(exposed_secrets::exposed_secret_checks(
         context, &host.name, desired,
     ));

@@ -3,9 +3,10 @@
 use sdtd_facts::{HostFacts, ListeningPort, UnitState};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::id::HostName;
+use sdtd_plan_model::MemoryBudget;
 
 use crate::desired::DesiredInstance;
+use crate::placement::heaps::usable_memory_mb;
 use crate::render::context::RenderContext;
 
 use super::memory_budget::memory_budget;
@@ -93,14 +94,20 @@ fn takes_port(listener: &ListeningPort, host: &Host, port: u16) -> bool {
     listener.port == port && (is_on_all || !is_local || address == host.address)
 }
 
-/// Checks that the instances placed on a host fit into its memory, heaps included.
+/// Checks that a host has the memory that the inventory declares, and that the instances placed on
+/// it fit, heaps included.
 pub(super) fn memory_check(
     context: &RenderContext<'_>,
-    host: &HostName,
+    host: &Host,
+    facts: &HostFacts,
     desired: &[DesiredInstance],
 ) -> HostCheck {
+    if let Some(refusal) = overstated_memory_check(host, facts) {
+        return refusal;
+    }
+
     let here = desired.iter().map(|instance| &instance.member.id);
-    let budget = memory_budget(context, host, here.filter(|id| &id.host == host));
+    let budget = memory_budget(context, &host.name, here.filter(|id| id.host == host.name));
 
     let mut parts = Vec::new();
     for part in &budget.parts {
@@ -129,12 +136,59 @@ pub(super) fn memory_check(
     let found =
         format!("its instances need {least}{sum}M, and {room}M of its {total}M may be used{list}");
 
-    let check = HostCheck::pass(CheckKind::Memory, host, found);
-    if sum > room {
-        return check.fail(
-            ErrorCode::MemoryTooSmall,
-            "write a smaller `heap:` or `cache:`, place a service on fewer hosts, or use a larger host",
-        );
+    let check = HostCheck::pass(CheckKind::Memory, &host.name, found);
+    let help =
+        "write a smaller `heap:` or `cache:`, place a service on fewer hosts, or use a larger host";
+    if sum <= room {
+        check
+    } else if is_deployed_within_declared_memory(host, facts, &budget) {
+        check.warn(ErrorCode::MemoryTooSmall, help)
+    } else {
+        check.fail(ErrorCode::MemoryTooSmall, help)
     }
-    check
+}
+
+/// Refuses a `memory:` that the host does not have; `None` if it has that much.
+///
+/// Each local host is compared with the whole machine. Their sum is not: `memory:` is only a limit,
+/// of which most of them use a small part.
+fn overstated_memory_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
+    let (declared, reported) = (host.memory_mb?, facts.memory_mb);
+    if reported + max_reserved_mb(declared) >= declared {
+        return None;
+    }
+
+    let (owner, help) = match host.connection {
+        HostConnection::Local { .. } => (
+            "this machine",
+            format!("write this host's share of the {reported}M as its `memory:`"),
+        ),
+        HostConnection::Ssh { .. } => (
+            "the host",
+            format!("write `memory: {reported}M` for this host, or leave `memory:` out"),
+        ),
+    };
+    let found = format!("its `memory:` is {declared}M, but {owner} has only {reported}M");
+    let check = HostCheck::pass(CheckKind::Memory, &host.name, found);
+    Some(check.fail(ErrorCode::MemoryTooSmall, help))
+}
+
+/// Returns how many MiB the firmware, the GPU and the kernel may keep of a machine's nominal size.
+fn max_reserved_mb(nominal_mb: u64) -> u64 {
+    128 + nominal_mb / 10
+}
+
+/// Whether a host runs these instances already, and they only take from its system's share what the
+/// firmware keeps. A refusal would block each repair of a cluster that works.
+fn is_deployed_within_declared_memory(
+    host: &Host,
+    facts: &HostFacts,
+    budget: &MemoryBudget,
+) -> bool {
+    let (Some(declared), Some(record)) = (host.memory_mb, &facts.record) else {
+        return false;
+    };
+    let mut instances = budget.parts.iter().map(|part| &part.instance);
+    instances.all(|id| record.placement.contains_key(id))
+        && budget.planned_mb <= usable_memory_mb(declared).min(facts.memory_mb)
 }

@@ -4,6 +4,7 @@
 //! 2. If the instances of a host need more memory than services may use, the heaps that sdtd chose
 //!    shrink towards their roles' minimums, each by the same fraction of the difference. Heaps that
 //!    the inventory sets are unchanged.
+//!    Services may use a part of `memory:` or of what the host reports, whichever is less.
 //! 3. If the instances still don't fit, the memory check refuses the plan ([`crate::check`]).
 //!
 //! So a heap changes, and an instance restarts, only where its host has no room for it. The cache
@@ -33,6 +34,19 @@ const HEAP_GRANULARITY_MB: u64 = 16;
 #[must_use]
 pub(crate) fn usable_memory_mb(memory_mb: u64) -> u64 {
     memory_mb - memory_mb * SYSTEM_PERCENT / 100
+}
+
+/// Returns what a board reports if it is sold with `nominal_mb`, in MiB: its firmware and kernel
+/// keep the rest. The figures are those of Raspberry Pis. Any other size is taken as measured.
+#[must_use]
+pub(crate) fn reported_memory_of_board(nominal_mb: u64) -> u64 {
+    match nominal_mb {
+        1024 => 906,
+        2048 => 1845,
+        4096 => 3790,
+        8192 => 7810,
+        other => other,
+    }
 }
 
 /// An instance's heap size, and the size that it would have with enough memory, in MiB.
@@ -110,6 +124,16 @@ impl HeapInput<'_> {
             .unwrap_or(1024)
     }
 
+    /// Returns the memory in MiB into which a host's instances must fit: no more than it reports.
+    ///
+    /// Shares are taken of [`Self::host_memory_mb`] instead, so that a heap for which there is room
+    /// does not depend on what the firmware keeps.
+    #[must_use]
+    pub fn available_memory_mb(&self, host: &HostName) -> u64 {
+        let reported = self.facts.get(host).map(|facts| facts.memory_mb);
+        self.host_memory_mb(host).min(reported.unwrap_or(u64::MAX))
+    }
+
     /// Returns an instance's heap on a host with enough memory; `None` if its role has no heap.
     #[must_use]
     pub fn usual_heap(&self, id: &InstanceId) -> Option<HeapSize> {
@@ -131,7 +155,7 @@ impl HeapInput<'_> {
         let overhead: u64 = needs.iter().map(|(_, need)| need.overhead).sum();
         let usual: u64 = needs.iter().map(|(_, need)| need.usual).sum();
         let minimum: u64 = needs.iter().map(|(_, need)| need.minimum).sum();
-        let room = usable_memory_mb(self.host_memory_mb(host)).saturating_sub(overhead);
+        let room = usable_memory_mb(self.available_memory_mb(host)).saturating_sub(overhead);
 
         let mut heaps = BTreeMap::new();
         for (id, need) in needs.iter().filter(|(_, need)| need.usual > 0) {

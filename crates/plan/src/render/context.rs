@@ -325,6 +325,11 @@ impl<'a> RenderContext<'a> {
         self.heap_input().host_memory_mb(host)
     }
 
+    /// Returns the memory in MiB into which a host's instances must fit.
+    pub fn available_memory_mb(&self, host: &HostName) -> u64 {
+        self.heap_input().available_memory_mb(host)
+    }
+
     fn heap_input(&self) -> HeapInput<'_> {
         HeapInput {
             cluster: self.cluster,

@@ -14,7 +14,9 @@ use sdtd_inventory::FindingSeverity;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::{PlanDetail, assumed_facts, mask_plan, memory_text, plan_of_facts, plan_text};
+use sdtd_plan::{
+    PlanDetail, assumed_board_facts, mask_plan, memory_text, plan_of_facts, plan_text,
+};
 use sdtd_plan_model::{Plan, Step};
 use sdtd_run::prepare::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,
@@ -243,7 +245,7 @@ fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
 /// Plans a first deploy with assumed facts, without contacting hosts or downloading packages.
 pub fn plan_offline(opened: &OpenedInventory) -> Result<Plan, CommandFailure> {
     let cluster = &opened.loaded.cluster;
-    let facts = assumed_facts(cluster);
+    let facts = assumed_board_facts(cluster);
     plan_of_facts(cluster, &opened.catalog, &facts).map_err(CommandFailure::from)
 }
 
