@@ -3,6 +3,8 @@
 //! These signals kill the process until a handler is installed, and the default action is never
 //! restored. So a run installs handlers only once it has taken the cluster's lock.
 
+use std::process::Command;
+
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::debug;
 
@@ -17,7 +19,7 @@ impl TerminationSignals {
     pub(crate) fn listen() -> Self {
         Self {
             terminate: listen_for(SignalKind::terminate()),
-            hangup: (!is_hangup_ignored())
+            hangup: (!is_hangup_ignored(Command::new("/bin/sh")))
                 .then(|| listen_for(SignalKind::hangup()))
                 .flatten(),
         }
@@ -45,9 +47,33 @@ async fn receive_signal(signal: &mut Option<Signal>) {
     }
 }
 
-/// Whether SIGHUP is ignored, as under `nohup`; a handler would undo that. See `SigIgn` in proc(5).
-fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.is_some_and(|mask| u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 1))
+/// Whether SIGHUP is ignored, as under `nohup`; a handler would undo that.
+///
+/// A child inherits an ignored signal, so a shell survives its own SIGHUP only then. Asking the
+/// kernel would need `unsafe` or Linux's `/proc`.
+fn is_hangup_ignored(mut shell: Command) -> bool {
+    let output = shell.args(["-c", "kill -s HUP $$"]).output();
+    output
+        .inspect_err(|error| debug!(%error, "could not tell whether SIGHUP is ignored"))
+        .is_ok_and(|output| output.status.success())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hangup_is_ignored_only_under_nohup() {
+        let shell_under = |wrapper: &[&str]| {
+            let mut command = Command::new("env");
+            command
+                .arg("--default-signal=HUP")
+                .args(wrapper)
+                .arg("/bin/sh");
+            command
+        };
+
+        assert!(is_hangup_ignored(shell_under(&["nohup"])));
+        assert!(!is_hangup_ignored(shell_under(&[])));
+    }
 }

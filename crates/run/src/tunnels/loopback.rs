@@ -67,11 +67,51 @@ fn listen(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener> {
 
 /// Whether a connection to a local port comes from the user who listens there, or from root.
 pub(super) async fn is_own_client(listener_port: u16, client_port: u16) -> bool {
+    if !cfg!(target_os = "linux") {
+        let sockets = list_sockets_with_lsof(listener_port).await;
+        return has_same_owner_by_lsof(&sockets, listener_port, client_port);
+    }
+
     let mut tables = String::new();
     for file in ["/proc/net/tcp", "/proc/net/tcp6"] {
         tables += &tokio::fs::read_to_string(file).await.unwrap_or_default();
     }
     has_same_owner(&tables, listener_port, client_port)
+}
+
+/// Lists the sockets to and from a port on a system without `/proc`; empty if `lsof` fails.
+async fn list_sockets_with_lsof(port: u16) -> String {
+    let mut lsof = tokio::process::Command::new("lsof");
+    lsof.args(["-n", "-P", "-Fun", &format!("-iTCP:{port}")]);
+    match lsof.output().await {
+        Ok(output) => String::from_utf8_lossy(&output.stdout).into_owned(),
+        Err(error) => {
+            tracing::debug!(%error, "could not run lsof");
+            String::new()
+        }
+    }
+}
+
+/// `sockets` has the fields of lsof(8): `uUID` for each process, then `nLOCAL->REMOTE` for each of
+/// its connections, and `nLOCAL` for a listener.
+fn has_same_owner_by_lsof(sockets: &str, listener_port: u16, client_port: u16) -> bool {
+    let (listener, client) = (format!(":{listener_port}"), format!(":{client_port}"));
+    let mut allowed = vec!["0"];
+    let mut clients = Vec::new();
+    let mut owner = "";
+    for line in sockets.lines() {
+        if let Some(uid) = line.strip_prefix('u') {
+            owner = uid;
+        } else if line == format!("n127.0.0.1{listener}") {
+            allowed.push(owner);
+        } else if let Some((local, remote)) = line.split_once("->")
+            && local.ends_with(&client)
+            && remote.ends_with(&listener)
+        {
+            clients.push(owner);
+        }
+    }
+    !clients.is_empty() && clients.iter().all(|uid| allowed.contains(uid))
 }
 
 /// `tables` has the lines of proc_net(5): slot, local address, remote address, state, …, UID,
@@ -101,6 +141,17 @@ fn has_same_owner(tables: &str, listener_port: u16, client_port: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn own_clients_are_recognized_without_proc() {
+        let listener = "p7\nu501\nf9\nn127.0.0.1:9092\nf10\nn127.0.0.1:9092->127.0.0.1:50000\n";
+        for (uid, is_own) in [(501, true), (0, true), (502, false)] {
+            let sockets = format!("{listener}p8\nu{uid}\nf3\nn127.0.0.1:50000->127.0.0.1:9092\n");
+            assert_eq!(has_same_owner_by_lsof(&sockets, 9092, 50000), is_own);
+        }
+        // lsof hides the processes of other users.
+        assert!(!has_same_owner_by_lsof(listener, 9092, 50000));
+    }
 
     #[test]
     fn only_the_listeners_user_and_root_are_own_clients() {
