@@ -117,7 +117,7 @@ main() {
     *:"$prefix/bin":*) ;;
     *) echo "That folder is not on your PATH yet. Add it: export PATH=\"$prefix/bin:\$PATH\"" ;;
   esac
-  has ssh || echo "sdtd needs ssh. On Debian: sudo apt-get install openssh-client"
+  has ssh || echo "sdtd needs ssh. 'sdtd check' names the command that installs it."
 }
 
 # This call comes last, so that a truncated download of this script runs nothing.

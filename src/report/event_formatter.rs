@@ -108,6 +108,9 @@ impl EventFormatter {
             EventKind::Package { .. }
             | EventKind::PackageReady { .. }
             | EventKind::Transfer { .. } => lines.extend(self.format_transfer(event)),
+            EventKind::Downloads { files } => {
+                lines.extend(self.line_at(Verbosity::Normal, lines::downloads_ahead(files)));
+            }
             EventKind::RunStarted {
                 command,
                 cluster,

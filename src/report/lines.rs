@@ -2,6 +2,8 @@
 //!
 //! Pure functions; which of the lines are shown, and when, is decided in `event_formatter`.
 
+use std::collections::BTreeMap;
+
 use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Outcome, Problem, RunPhase};
 use sdtd_model::text_for_people::describe_plan_size;
@@ -84,6 +86,14 @@ pub(super) fn host_failed(host: &str, width: usize, error: &Problem) -> String {
         &remove_control_characters(&error.cause),
         "",
     )
+}
+
+/// Formats the total and the sizes of the archives that are about to be downloaded.
+pub(super) fn downloads_ahead(files: &BTreeMap<String, u64>) -> String {
+    let describe = |(name, size): (&String, &u64)| format!("{name} {}", format_bytes(*size));
+    let sizes: Vec<String> = files.iter().map(describe).collect();
+    let total = format_bytes(files.values().sum());
+    package_progress(&format!("{total} to download"), &sizes.join(", "))
 }
 
 /// Returns the line for a package that is being downloaded or built.

@@ -95,6 +95,17 @@ fn a_new_host_gets_the_archive_of_the_cluster_from_a_machine_with_maven() {
 }
 
 #[test]
+fn deploy_shows_the_size_of_an_archive_before_it_downloads_it() {
+    let machine = machine_with_two_sources();
+
+    let output = machine.sdtd(&["deploy", "--yes"]).assert_success();
+
+    let text = output.stdout + &output.stderr;
+    let size = text.find("2.0 KiB to download  candle-1.tar 2.0 KiB");
+    assert!(size.is_some() && size < text.find("downloading"), "{text}");
+}
+
+#[test]
 fn deploy_warns_if_it_cannot_get_the_package_that_the_cluster_uses() {
     let machine = machine_with_two_sources();
     install_maven(&machine);

@@ -1,11 +1,13 @@
 //! The errors of requests to hosts, and what users can do about them.
 
+use std::path::Path;
 use std::time::Duration;
 
 use sdtd_facts::FactsError;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
+use sdtd_model::{OperatorProgram, OperatorSystem};
 
 /// Why a request to a host failed. A script or a step that fails is a result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -132,7 +134,9 @@ impl HostError {
             Self::Silent(_) => {
                 "check its power and network; if it is just slow, add `--patience 5`"
             }
-            Self::SshMissing => "install it: `sudo apt-get install openssh-client`",
+            Self::SshMissing => {
+                &OperatorSystem::current(Path::exists).install_advice(OperatorProgram::Ssh)
+            }
             Self::HostKeyUnknown { destination } => &format!(
                 "check its fingerprint and log in once with `ssh {destination}`, or accept the key \
                  with `--accept-new`"

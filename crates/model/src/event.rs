@@ -59,6 +59,11 @@ pub enum EventKind {
         /// Why the host could not be accessed.
         error: Problem,
     },
+    /// These archives are about to be downloaded to this machine.
+    Downloads {
+        /// The size in bytes of each, by its file name.
+        files: std::collections::BTreeMap<String, u64>,
+    },
     /// A package is being fetched or assembled on this machine.
     Package {
         /// The package's name and version.

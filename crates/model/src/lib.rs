@@ -9,6 +9,7 @@
 //! | text for users | [`units`], [`text_for_people`], [`secret`] |
 //! | text for services | [`mod@format`] |
 //! | transport for drivers | [`dialer`] |
+//! | the operator's machine | [`OperatorSystem`] |
 //! | the time | [`unix_time_seconds`], [`unix_time_ms`] |
 //!
 //! A change to this crate rebuilds every other crate, so it holds only what several of them need.
@@ -22,6 +23,7 @@ pub mod event;
 pub mod event_sink;
 pub mod format;
 pub mod id;
+mod operator_system;
 mod outside_address;
 pub mod retry;
 pub mod secret;
@@ -35,5 +37,6 @@ pub use desired_resources::{
     ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, FEW_REPLICAS_KEY, JobDefinition,
     JobFolder, TopicKeys, job_secret_setting,
 };
+pub use operator_system::{OperatorProgram, OperatorSystem};
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

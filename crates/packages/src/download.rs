@@ -11,8 +11,8 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use reqwest::header::{HeaderName, IF_RANGE, RANGE};
-use reqwest::{Certificate, Client, Response, StatusCode, Url};
+use reqwest::header::{CONTENT_LENGTH, HeaderName, IF_RANGE, RANGE};
+use reqwest::{Certificate, Client, Method, Response, StatusCode, Url};
 use tokio::io::AsyncWriteExt as _;
 use tracing::debug;
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
@@ -31,11 +31,32 @@ const PROGRESS_INTERVAL_BYTES: u64 = 256 * 1024;
 /// The maximum size of a checksum file, in bytes.
 const MAX_CHECKSUM_FILE_BYTES: usize = 64 * 1024;
 
+/// Apache's archive, which has all releases, but throttles downloads.
+pub(crate) const APACHE_ARCHIVE: &str = "https://archive.apache.org/dist/";
+/// Apache's CDN, which has only the current releases, under the same paths.
+const APACHE_CDN: &str = "https://dlcdn.apache.org/";
+
+/// A faster site that may have the files of another one. Both are prefixes of URLs.
+#[derive(Debug)]
+pub(crate) struct Mirror {
+    pub(crate) original: String,
+    pub(crate) copy: String,
+}
+
+impl Mirror {
+    /// Returns the address of a file on the mirror; `None` for a file of another site.
+    pub(crate) fn url_of(&self, url: &str) -> Option<String> {
+        let path = url.strip_prefix(&self.original)?;
+        Some(format!("{}{path}", self.copy))
+    }
+}
+
 /// The HTTP client of a run, and the known reachability of servers.
 #[derive(Debug)]
 pub(crate) struct NetworkAccess {
     /// How long a started download waits out a network outage.
     pub(crate) outage_timeout: Duration,
+    pub(crate) mirror: Mirror,
     client: OnceLock<Result<Client, String>>,
     servers: Mutex<KnownServers>,
 }
@@ -60,6 +81,10 @@ impl NetworkAccess {
     pub(crate) fn new(outage_timeout: Duration) -> Self {
         Self {
             outage_timeout,
+            mirror: Mirror {
+                original: APACHE_ARCHIVE.to_owned(),
+                copy: APACHE_CDN.to_owned(),
+            },
             client: OnceLock::new(),
             servers: Mutex::default(),
         }
@@ -82,7 +107,7 @@ impl NetworkAccess {
     }
 
     async fn try_text(&self, url: &str) -> Result<String, PackageError> {
-        let mut response = self.request(url, &[]).await?;
+        let mut response = self.request(Method::GET, url, &[]).await?;
         if !response.status().is_success() {
             return Err(refusal_error(&response));
         }
@@ -96,6 +121,23 @@ impl NetworkAccess {
             }
         }
         Ok(String::from_utf8_lossy(&text).into_owned())
+    }
+
+    /// Asks for a file's size in bytes, without retries; `None` if the server does not tell it.
+    pub(crate) async fn fetch_size(&self, url: &str) -> Option<u64> {
+        let response = match self.request(Method::HEAD, url, &[]).await {
+            Ok(response) => response,
+            Err(error) => {
+                // Otherwise the download would wait for the same timeout again.
+                self.note_if_unreachable(&error);
+                return None;
+            }
+        };
+        if !response.status().is_success() || is_web_page(&response) {
+            return None;
+        }
+        let length = response.headers().get(CONTENT_LENGTH)?;
+        length.to_str().ok()?.parse().ok()
     }
 
     /// Downloads a file to `part`, with retries. Returns whether it continued the partial download
@@ -153,12 +195,17 @@ impl NetworkAccess {
             return Ok(());
         }
 
-        if let PackageError::Unreachable { why, .. } = &error {
-            let mut servers = self.servers();
-            servers.working.remove(&host);
-            servers.down.insert(host, why.clone());
-        }
+        self.note_if_unreachable(&error);
         Err(error)
+    }
+
+    /// Marks a server as down for the rest of the run, if the error says that it is unreachable.
+    fn note_if_unreachable(&self, error: &PackageError) {
+        if let PackageError::Unreachable { host, why } = error {
+            let mut servers = self.servers();
+            servers.working.remove(host);
+            servers.down.insert(host.clone(), why.clone());
+        }
     }
 
     /// Makes one attempt to download a file, or its rest, into `part`.
@@ -177,7 +224,7 @@ impl NetworkAccess {
             headers = vec![(RANGE, format!("bytes={have}-")), (IF_RANGE, mark)];
         }
 
-        let response = self.request(url, &headers).await?;
+        let response = self.request(Method::GET, url, &headers).await?;
         match response.status() {
             StatusCode::PARTIAL_CONTENT if parse_content_range(&response).0 == Some(have) => {
                 let total = parse_content_range(&response).1;
@@ -206,9 +253,10 @@ impl NetworkAccess {
         }
     }
 
-    /// Sends a GET request. Fails immediately for a server that is marked as down in this run.
+    /// Sends a request. Fails immediately for a server that is marked as down in this run.
     async fn request(
         &self,
+        method: Method,
         url: &str,
         headers: &[(HeaderName, String)],
     ) -> Result<Response, PackageError> {
@@ -222,7 +270,7 @@ impl NetworkAccess {
 
         let client = self.client.get_or_init(create_client).as_ref();
         let client = client.map_err(|why| PackageError::Refused { why: why.clone() })?;
-        let mut request = client.get(url);
+        let mut request = client.request(method.clone(), url);
         for (name, value) in headers {
             request = request.header(name, value);
         }
@@ -246,7 +294,7 @@ impl NetworkAccess {
         debug!(host, path, status = %response.status(), "a server answered");
 
         // An error status or a web page may come from a proxy that will never reach the server.
-        if response.status().is_success() && !is_web_page(&response) {
+        if method == Method::GET && response.status().is_success() && !is_web_page(&response) {
             self.servers().working.insert(host);
         }
         Ok(response)

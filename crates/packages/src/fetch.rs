@@ -23,11 +23,12 @@ use super::local_tools::LocalTool;
 use super::maven::{MavenClient, MavenFailureKind};
 use super::package_cache::{PackageCache, find_own_program};
 use super::remote_file::delete_partial_file;
+use super::request::server_of_url;
 use super::retry::Retries;
 use super::user_package::UserPackage;
 use super::{
-    ArchivePart, NAME_FILE, PackageArchive, PackageError, PackageRequest, PackageSource,
-    ProgressListener, archive_parts, archive_writer, go_program, jlink, pip, wheels,
+    ArchivePart, NAME_FILE, PackageArchive, PackageError, PackageProgress, PackageRequest,
+    PackageSource, ProgressListener, archive_parts, archive_writer, go_program, jlink, pip, wheels,
 };
 
 /// The name prefix of temporary directories in the cache.
@@ -224,24 +225,9 @@ impl PackageCache {
         }
 
         let part = with_ending(place, ".part");
-        let sums = loop {
-            let resumed = self.net.fetch_file(url, &part, progress).await?;
-            let file = part.clone();
-            let sums = run_blocking(move || FileChecksums::compute(&file)).await?;
-            let Err(error) = expected
-                .iter()
-                .try_for_each(|checksum| sums.verify(url, checksum))
-            else {
-                break sums;
-            };
-            delete_partial_file(&part)?;
-            // The resumed part may be from another version of the file: download it from the start,
-            // once.
-            if !resumed {
-                return Err(error);
-            }
-            debug!(%error, "downloading a resumed file again from its start");
-        };
+        let (url, sums) = self
+            .download_from_mirror_first(url, &expected, &part, progress)
+            .await?;
 
         let strip = *strip;
         let origin = format!("archive {url} ({checked})");
@@ -261,6 +247,64 @@ impl PackageCache {
             )
         })
         .await
+    }
+
+    /// Downloads a file from its site's mirror, or else from `url`, and returns the address that had
+    /// it. The mirror is only used if a checksum proves that its file is the same.
+    async fn download_from_mirror_first(
+        &self,
+        url: &str,
+        expected: &[ExpectedChecksum],
+        part: &Path,
+        progress: ProgressListener<'_>,
+    ) -> Result<(String, FileChecksums), PackageError> {
+        if let Some(copy) = self.net.mirror.url_of(url).filter(|_| !expected.is_empty()) {
+            match self
+                .download_verified(&copy, expected, part, progress)
+                .await
+            {
+                Ok(sums) => return Ok((copy, sums)),
+                Err(error @ PackageError::Io { .. }) => return Err(error),
+                Err(error) => debug!(%error, "the mirror does not have the file"),
+            }
+            progress(PackageProgress::Passed {
+                place: server_of_url(&copy).to_owned(),
+                next: server_of_url(url).to_owned(),
+            });
+        }
+
+        let sums = self
+            .download_verified(url, expected, part, progress)
+            .await?;
+        Ok((url.to_owned(), sums))
+    }
+
+    /// Downloads a file to `part`, and deletes it again if it has a wrong checksum.
+    async fn download_verified(
+        &self,
+        url: &str,
+        expected: &[ExpectedChecksum],
+        part: &Path,
+        progress: ProgressListener<'_>,
+    ) -> Result<FileChecksums, PackageError> {
+        loop {
+            let resumed = self.net.fetch_file(url, part, progress).await?;
+            let file = part.to_owned();
+            let sums = run_blocking(move || FileChecksums::compute(&file)).await?;
+            let Err(error) = expected
+                .iter()
+                .try_for_each(|checksum| sums.verify(url, checksum))
+            else {
+                return Ok(sums);
+            };
+            delete_partial_file(part)?;
+            // The resumed part may be from another version of the file: download it from the start,
+            // once.
+            if !resumed {
+                return Err(error);
+            }
+            debug!(%error, "downloading a resumed file again from its start");
+        }
     }
 
     /// Returns the archive's checksum from the file that upstream publishes at `address`.

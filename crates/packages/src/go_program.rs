@@ -8,7 +8,7 @@ use std::process::Stdio;
 use tokio::process::Command;
 use tracing::debug;
 
-use super::{CpuArchitecture, GoProgram, PackageError, archive_writer};
+use super::{CpuArchitecture, GoProgram, LocalTool, PackageError, archive_writer};
 
 /// Builds a static program for Linux into `tree/bin`. Other files of the build go beside `tree`.
 pub(crate) async fn build_program(
@@ -49,9 +49,9 @@ pub(crate) async fn build_program(
 async fn run_go(command: &mut Command) -> Result<String, PackageError> {
     debug!(arguments = ?command.as_std().get_args(), "running go");
     let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = output.await.map_err(|error| PackageError::Tool {
-        why: format!("`go` (Debian's golang-go) can't be run: {error}"),
-    })?;
+    let output = output
+        .await
+        .map_err(|error| LocalTool::Go.start_error(&error))?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }

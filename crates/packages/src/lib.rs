@@ -29,6 +29,7 @@ mod cache_files;
 mod cached_checksum;
 mod checksums;
 mod download;
+mod download_sizes;
 mod error;
 mod fetch;
 mod file_checksums;
@@ -43,6 +44,7 @@ mod native_code;
 mod obstacle;
 mod package_cache;
 mod pip;
+mod pip_program;
 mod remote_file;
 mod request;
 mod retry;
@@ -64,6 +66,7 @@ pub use local_tools::LocalTool;
 pub use native_code::{MIN_PAGE_SIZE, NativeFile};
 pub use obstacle::PackageObstacle;
 pub use package_cache::PackageCache;
+pub use pip_program::MIN_PYTHON_MINOR;
 pub use request::{
     ArchivePart, GoProgram, PackageRequest, PackageSource, PipDistribution, WheelSet,
 };

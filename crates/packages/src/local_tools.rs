@@ -1,9 +1,12 @@
 //! The tools on the operator's machine that fetch packages, and whether they are installed.
 
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use super::{PackageCache, PackageSource};
+use sdtd_model::{OperatorProgram, OperatorSystem};
+
+use super::{PackageCache, PackageError, PackageSource};
 
 /// A program that fetches or builds locked packages on the operator's machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,14 +40,29 @@ impl LocalTool {
         }
     }
 
-    /// Returns the name of the tool's Debian package, such as `maven`.
+    /// Returns how to get the tool on this machine, as the end of a sentence.
     #[must_use]
-    pub fn debian_package(self) -> &'static str {
-        match self {
-            Self::Maven => "maven",
-            Self::Go => "golang-go",
-            Self::Pip => "python3-pip",
-        }
+    pub fn install_advice(self) -> String {
+        OperatorSystem::current(Path::exists).install_advice(match self {
+            Self::Maven => OperatorProgram::Maven,
+            Self::Go => OperatorProgram::Go,
+            Self::Pip => OperatorProgram::Pip,
+        })
+    }
+
+    /// Returns the error for a tool that could not be started.
+    pub(crate) fn start_error(self, error: &io::Error) -> PackageError {
+        let command = self.command();
+        let why = match error.kind() {
+            io::ErrorKind::NotFound => {
+                format!(
+                    "`{command}` is not installed here: {}",
+                    self.install_advice()
+                )
+            }
+            _ => format!("`{command}` can't be run: {error}"),
+        };
+        PackageError::Tool { why }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::local_tools::LocalTool;
 use super::package_cache::find_own_program;
+use super::pip_program::PipProgram;
 use super::{PackageCache, PackageError, PackageRequest, PackageSource};
 
 /// A reason why this machine can't get a package, detectable without network access.
@@ -13,6 +14,11 @@ pub enum PackageObstacle {
         tool: LocalTool,
         /// Whether another source works without the missing tool.
         has_other_source: bool,
+    },
+    /// The locked source is a source distribution, and the Python of `pip3` may be too old for it.
+    OldPython {
+        /// The minor version of that Python 3.
+        minor: u32,
     },
     /// The package can't be built on this machine, whichever tools are installed.
     Impossible(PackageError),
@@ -38,6 +44,11 @@ impl PackageCache {
         if sources[..] == [PackageSource::OwnProgram] {
             let error = find_own_program(request.arch).err();
             return error.map(PackageObstacle::Impossible);
+        }
+        if matches!(sources.first(), Some(PackageSource::Pip(_)))
+            && let Some(minor) = PipProgram::of_this_machine().old_python
+        {
+            return Some(PackageObstacle::OldPython { minor });
         }
         let tool = LocalTool::of_source(sources.first()?).filter(|tool| !self.has_tool(*tool))?;
         let has_other_source = sources

@@ -12,6 +12,7 @@ use std::sync::atomic::AtomicBool;
 use tokio::sync::OnceCell;
 use tracing::debug;
 
+use sdtd_model::OperatorSystem;
 use sdtd_model::digest::sha256_hex;
 
 use super::bundle::PackageBundle;
@@ -44,6 +45,7 @@ pub struct PackageCache {
     /// Whether Maven has failed to reach its repository, so that later Maven runs stay offline.
     pub(super) maven_down: AtomicBool,
     pub(super) jdks: Vec<PathBuf>,
+    pub(super) system: OperatorSystem,
 }
 
 impl PackageCache {
@@ -59,6 +61,7 @@ impl PackageCache {
             apt: "apt-get".into(),
             maven_down: AtomicBool::new(false),
             jdks: jdk::candidate_homes(),
+            system: OperatorSystem::current(Path::exists),
         }
     }
 
@@ -189,7 +192,10 @@ impl PackageCache {
 
     /// Returns the sources in the catalog's order, except that an archive comes first if the
     /// cluster runs from it, or the user has put it into their folder.
-    fn sources_in_order<'a>(&self, package_request: &'a PackageRequest) -> Vec<&'a PackageSource> {
+    pub(super) fn sources_in_order<'a>(
+        &self,
+        package_request: &'a PackageRequest,
+    ) -> Vec<&'a PackageSource> {
         let mut sources: Vec<_> = package_request.sources.iter().collect();
         sources.sort_by_cached_key(|source| {
             let pinned = source.pinned_sha256();
@@ -504,11 +510,16 @@ impl PackageCache {
         Ok(self.cache.join(name.replace(['/', '\0'], "_")))
     }
 
-    /// Finds the JDK for a runtime request. `jlink` only builds for its own JDK's architecture.
+    /// Finds the JDK for a runtime request. `jlink` only builds for its own JDK's system and
+    /// architecture.
     pub(super) fn find_jdk_for(
         &self,
         package_request: &PackageRequest,
     ) -> Result<InstalledJdk, PackageError> {
+        if !self.system.is_linux() {
+            let why = "a runtime of this machine's JDK would not run on Linux".to_owned();
+            return Err(PackageError::Tool { why });
+        }
         if CpuArchitecture::current() != Some(package_request.arch) {
             return Err(PackageError::Architecture {
                 what: "a runtime of the local JDK".into(),

@@ -11,7 +11,8 @@ use tokio::process::Command;
 use tracing::debug;
 
 use super::cache_files::run_blocking;
-use super::{PackageError, PipDistribution, archive_writer};
+use super::pip_program::PipProgram;
+use super::{LocalTool, PackageError, PipDistribution, archive_writer};
 
 /// Downloads a distribution, and packs its wanted folder as `work/package`.
 ///
@@ -57,8 +58,9 @@ pub(crate) async fn build_package(
 
 /// Runs `pip3` in a folder; fails with pip's last error line.
 pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), PackageError> {
-    debug!(?arguments, "running pip3");
-    let output = Command::new("pip3")
+    let pip = run_blocking(|| Ok(PipProgram::of_this_machine())).await?;
+    debug!(program = ?pip.path, ?arguments, "running pip3");
+    let output = Command::new(&pip.path)
         .args(arguments)
         .args(["--quiet", "--disable-pip-version-check"])
         .current_dir(folder)
@@ -66,9 +68,7 @@ pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), P
         .kill_on_drop(true)
         .output()
         .await;
-    let output = output.map_err(|error| PackageError::Tool {
-        why: format!("`pip3` (Debian's python3-pip) can't be run: {error}"),
-    })?;
+    let output = output.map_err(|error| LocalTool::Pip.start_error(&error))?;
     if output.status.success() {
         return Ok(());
     }

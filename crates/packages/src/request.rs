@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::id::CpuArchitecture;
 
 use super::checksums::{ExpectedChecksum, find_published_checksum};
+use super::download::APACHE_ARCHIVE;
 
 /// A request for one version of a package, for one architecture.
 #[derive(Clone, Debug)]
@@ -79,6 +80,12 @@ fn contains_word(text: &str, word: &str) -> bool {
         !text[..at].ends_with(|c: char| c.is_ascii_alphanumeric())
             && !text[at + word.len()..].starts_with(|c: char| c.is_ascii_alphanumeric())
     })
+}
+
+/// Returns the server's name in an address, with its port if it has one.
+pub(crate) fn server_of_url(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    rest.split('/').next().unwrap_or(rest)
 }
 
 /// Where a package comes from.
@@ -256,10 +263,10 @@ impl PackageSource {
     /// Describes the source for progress messages: an archive only by its server's name.
     pub(crate) fn describe_briefly(&self) -> String {
         match self {
-            Self::Archive { url, .. } => {
-                let rest = url.split_once("://").map_or(url.as_str(), |(_, rest)| rest);
-                rest.split('/').next().unwrap_or(rest).to_owned()
+            Self::Archive { url, .. } if url.starts_with(APACHE_ARCHIVE) => {
+                "Apache's download sites".into()
             }
+            Self::Archive { url, .. } => server_of_url(url).to_owned(),
             Self::Parts { .. } => "upstream's archives".into(),
             Self::Maven { .. } => "the Maven repository".into(),
             _ => self.describe(),

@@ -4,6 +4,7 @@
 //! values are masked in all output.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_catalog::Catalog;
@@ -11,6 +12,7 @@ use sdtd_inventory::{
     FindingSeverity, FindingStyle, InventoryError, InventoryVariables, LoadedInventory,
     ReadContext, VariableUse, find_secrets_source, list_variable_uses,
 };
+use sdtd_model::OperatorSystem;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::secret_parts;
@@ -24,6 +26,7 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::report::{self, Output};
 
 use super::last_inventory::find_inventory;
+use super::local_hosts::check_local_hosts;
 use super::trust::FolderTrust;
 use super::user_folders::UserFolders;
 
@@ -151,6 +154,7 @@ fn open_for(
         CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
     })?;
     if purpose == Purpose::ContactHosts {
+        check_local_hosts(&loaded.cluster, OperatorSystem::current(Path::exists))?;
         trust.check_hosts(&loaded.cluster)?;
     }
     assign_local_roots(&mut loaded.cluster, &dirs.data);

@@ -9,6 +9,7 @@ pub mod inventory;
 pub mod inventory_edit;
 pub mod last_inventory;
 pub mod live_cluster;
+pub mod local_hosts;
 pub mod operator;
 pub mod questions;
 pub mod reporters;

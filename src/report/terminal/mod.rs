@@ -130,6 +130,7 @@ impl TerminalReporter {
             EventKind::RunStarted { .. }
             | EventKind::Planned { .. }
             | EventKind::Warning { .. }
+            | EventKind::Downloads { .. }
             | EventKind::Note { .. } => {}
         }
     }

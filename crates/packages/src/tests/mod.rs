@@ -5,6 +5,7 @@ mod apt_scripts;
 mod bundle;
 mod download;
 mod made;
+mod mirror;
 mod places;
 mod source_choice;
 pub(crate) mod support;

@@ -1,11 +1,13 @@
 //! Checks that this machine has the tools for the packages that hosts lack: Maven, Go and pip.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
-use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
+use sdtd_model::{OperatorProgram, OperatorSystem};
+use sdtd_packages::{LocalTool, MIN_PYTHON_MINOR, PackageObstacle, PackageRequest, PackageSource};
 use sdtd_plan::{
     CheckKind, CheckVerdict, HostCheck, PackageSearch, PlanInput, hosts_lacking, missing_packages,
     package_search, planned_placement,
@@ -65,6 +67,11 @@ pub async fn check_local_tools(
                     .with_optional_help(error.help());
                 checks.extend(hosts.map(|host| tool_check(host, CheckVerdict::Fail, &problem)));
             }
+            PackageObstacle::OldPython { minor } => {
+                let system = OperatorSystem::current(Path::exists);
+                let problem = old_python_problem(&request.name, minor, system);
+                checks.extend(hosts.map(|host| tool_check(host, CheckVerdict::Warn, &problem)));
+            }
             PackageObstacle::MissingTool {
                 tool,
                 has_other_source,
@@ -108,10 +115,7 @@ fn missing_tool_problem(
 ) -> Problem {
     let command = tool.command();
     let packages = packages.into_iter().collect::<Vec<_>>().join(", ");
-    let install = format!(
-        "install it here (on Debian: `sudo apt install {}`)",
-        tool.debian_package()
-    );
+    let install = tool.install_advice();
 
     let (cause, help) = match verdict {
         CheckVerdict::Fail => (
@@ -132,6 +136,18 @@ fn missing_tool_problem(
     Problem::new(ErrorCode::LocalProgramFailed, cause).with_help(help)
 }
 
+fn old_python_problem(package: &str, minor: u32, system: OperatorSystem) -> Problem {
+    let cause = format!(
+        "this machine's `pip3` has Python 3.{minor}, which may be too old to fetch {package}"
+    );
+    let help = match system {
+        OperatorSystem::MacOs { .. } => system.install_advice(OperatorProgram::Pip),
+        // The distribution's package is the one that is too old.
+        _ => format!("install Python 3.{MIN_PYTHON_MINOR} or later, with its `pip3` on your PATH"),
+    };
+    Problem::new(ErrorCode::LocalProgramFailed, cause).with_help(help)
+}
+
 fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostCheck {
     HostCheck {
         kind: CheckKind::Tools,
@@ -141,5 +157,18 @@ fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostC
         found: problem.cause.clone(),
         help: problem.help.clone(),
         fix: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remedy_for_an_old_python_is_never_the_same_python() {
+        let help = |system| old_python_problem("mill", 9, system).help.unwrap();
+
+        assert!(help(OperatorSystem::MacOs { has_homebrew: true }).contains("brew install python"));
+        assert!(help(OperatorSystem::Debian).contains("Python 3.10 or later"));
     }
 }

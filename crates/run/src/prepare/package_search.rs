@@ -113,6 +113,7 @@ pub async fn fetch_packages(
     open_user_packages(package_cache, events)
         .await
         .map_err(|problem| vec![problem])?;
+    announce_downloads(package_cache, requests.clone(), events).await;
 
     let mut tasks = JoinSet::new();
     for request in requests {
@@ -140,6 +141,25 @@ pub async fn fetch_packages(
         Ok(found)
     } else {
         Err(problems)
+    }
+}
+
+/// Reports the sizes of the archives that these requests will download, if there are any.
+async fn announce_downloads(
+    package_cache: &Arc<PackageCache>,
+    requests: Vec<PackageRequest>,
+    events: &EventSink,
+) {
+    let mut tasks = JoinSet::new();
+    for request in requests {
+        let package_cache = Arc::clone(package_cache);
+        tasks.spawn(async move { package_cache.download_sizes(&request).await });
+    }
+
+    // Several packages may be made of one archive, which is downloaded once.
+    let files: BTreeMap<String, u64> = tasks.join_all().await.into_iter().flatten().collect();
+    if !files.is_empty() {
+        events.emit(EventKind::Downloads { files });
     }
 }
 
@@ -209,13 +229,23 @@ pub(super) async fn find_packages(
     let opened = open_user_packages(&session.config.package_cache, &session.events).await;
     opened?;
 
-    let mut tasks = JoinSet::new();
+    let mut searches = Vec::new();
     for key in keys {
+        let search = package_search(session.plan_input(observed), &key);
+        searches.push((key, search.map_err(RunError::Render)?));
+    }
+    let requests = searches.iter().map(|(_, search)| search.request.clone());
+    let to_fetch = requests.filter(|request| package_policy.fetches(request, observed));
+    let to_fetch: Vec<PackageRequest> = to_fetch.collect();
+    announce_downloads(&session.config.package_cache, to_fetch, &session.events).await;
+
+    let mut tasks = JoinSet::new();
+    for (key, search) in searches {
         let PackageSearch {
             request,
             apt_packages,
             ..
-        } = package_search(session.plan_input(observed), &key).map_err(RunError::Render)?;
+        } = search;
 
         let package_cache = Arc::clone(&session.config.package_cache);
         let events = session.events.clone();

@@ -15,6 +15,7 @@ use sdtd_inventory::{
     DraftHosts, FindingStyle, Findings, InventoryDraft, InventoryError, ReadContext, RolePlacement,
     check_inventory, is_login_name, parse_host_list, placement_problem, suggested_count,
 };
+use sdtd_model::OperatorSystem;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::{ClusterName, ServiceName};
@@ -23,6 +24,7 @@ use super::init_example::{example_names, write_example};
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::inventory::{inventory_failure, load_catalog};
 use crate::cli::context::inventory_edit::write_inventory;
+use crate::cli::context::local_hosts::require_local_hosts;
 use crate::cli::context::questions::{OptionQuestion, QuestionMode};
 use crate::cli::error::usage_error;
 use crate::cli::output::output_error;
@@ -51,7 +53,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "LIST", conflicts_with = "local")]
     hosts: Option<String>,
     /// Use N local hosts on this machine instead of hosts over SSH.
-    #[arg(long, value_name = "N", conflicts_with = "user")]
+    #[arg(long, value_name = "N", conflicts_with = "user", hide = !cfg!(target_os = "linux"))]
     local: Option<String>,
     /// The login user; by default that of ~/.ssh/config.
     #[arg(long, value_name = "NAME")]
@@ -192,19 +194,14 @@ fn parse_cluster_name(text: &str) -> Result<ClusterName, CommandFailure> {
 }
 
 fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, CommandFailure> {
+    let system = OperatorSystem::current(Path::exists);
     if let Some(n) = &args.local {
-        return parse_local_count(n);
+        return parse_local_count(n, system);
     }
 
-    let question = OptionQuestion {
-        list: String::new(),
-        text: "The hosts, such as `pi1 pi2` or `pi[1-5].local`, or a number of local hosts"
-            .to_owned(),
-        flag: "`--hosts LIST`, or `--local N` for hosts on this machine",
-        default: asking.0.then(|| DEFAULT_LOCAL_HOSTS.to_owned()),
-    };
+    let question = hosts_question(asking, system);
     let parse_answer = |text: &str| match text.parse::<u16>() {
-        Ok(_) => parse_local_count(text),
+        Ok(_) => parse_local_count(text, system),
         Err(_) => parse_ssh_hosts(text),
     };
     let hosts = match asking.answer_for(args.hosts.as_deref(), &question, parse_answer)? {
@@ -222,7 +219,27 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
     Ok(DraftHosts::Ssh { user, hosts })
 }
 
-fn parse_local_count(text: &str) -> Result<DraftHosts, CommandFailure> {
+/// Returns the question for the hosts, which offers local hosts only where they can run.
+fn hosts_question(asking: QuestionMode, system: OperatorSystem) -> OptionQuestion<'static> {
+    let over_ssh = OptionQuestion {
+        list: String::new(),
+        text: "The hosts, such as `pi1 pi2` or `pi[1-5].local`".to_owned(),
+        flag: "`--hosts LIST`",
+        default: None,
+    };
+    if !system.is_linux() {
+        return over_ssh;
+    }
+    OptionQuestion {
+        text: format!("{}, or a number of local hosts", over_ssh.text),
+        flag: "`--hosts LIST`, or `--local N` for hosts on this machine",
+        default: asking.0.then(|| DEFAULT_LOCAL_HOSTS.to_owned()),
+        ..over_ssh
+    }
+}
+
+fn parse_local_count(text: &str, system: OperatorSystem) -> Result<DraftHosts, CommandFailure> {
+    require_local_hosts(system, &format!("`{text}` is a number of local hosts"))?;
     let n = text.parse().ok().filter(|n| (1..=200).contains(n));
     n.map(DraftHosts::Local).ok_or_else(|| {
         usage_error(
@@ -531,6 +548,18 @@ fn next_command(global: &GlobalArgs, args: &InitArgs) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mac_is_offered_no_local_hosts() {
+        let mac = OperatorSystem::MacOs { has_homebrew: true };
+        for (system, is_offered) in [(mac, false), (OperatorSystem::Debian, true)] {
+            let question = hosts_question(QuestionMode(true), system);
+
+            assert_eq!(question.text.contains("local hosts"), is_offered);
+            assert_eq!(question.default.is_some(), is_offered);
+            assert_eq!(parse_local_count("3", system).is_ok(), is_offered);
+        }
+    }
 
     #[test]
     fn every_built_in_service_has_a_one_line_description() {

@@ -8,10 +8,12 @@ use std::path::Path;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::failure::{CommandFailure, FailureKind};
+use sdtd_model::OperatorSystem;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 
 use crate::cli::args::global::GlobalArgs;
+use crate::cli::context::local_hosts::require_local_hosts;
 use crate::cli::output::output_error;
 use crate::report::{StatusMark, count_noun, standard_output};
 
@@ -40,23 +42,40 @@ impl Example {
         let heading = readme.lines().next().unwrap_or_default();
         heading.trim_start_matches("# ")
     }
+
+    /// Refuses an example with local hosts on a system that can't run them.
+    fn check_system(&self, system: OperatorSystem) -> Result<(), CommandFailure> {
+        let is_local = |(name, text): &(&str, &str)| {
+            *name == "inventory.yaml" && text.contains("connection: local")
+        };
+        if !self.files.iter().any(is_local) {
+            return Ok(());
+        }
+        require_local_hosts(
+            system,
+            &format!("the example `{}` has local hosts", self.name),
+        )
+    }
 }
 
 /// Returns the parser of an example's name. It lists the examples' titles in `--help`.
 pub(super) fn example_names() -> PossibleValuesParser {
-    let values = EXAMPLES.iter();
-    PossibleValuesParser::new(
-        values.map(|example| PossibleValue::new(example.name).help(example.title())),
-    )
+    let system = OperatorSystem::current(Path::exists);
+    PossibleValuesParser::new(EXAMPLES.iter().map(|example| {
+        let value = PossibleValue::new(example.name).help(example.title());
+        value.hide(example.check_system(system).is_err())
+    }))
 }
 
 /// Writes an example into a new folder with its name.
 ///
 /// # Errors
-/// `Refused` if something has that name already, and `Failed` if the folder can't be written.
+/// `Usage` if the example can't run on this machine, `Refused` if something has that name already,
+/// and `Failed` if the folder can't be written.
 pub(super) fn write_example(global: &GlobalArgs, name: &str) -> Result<(), CommandFailure> {
     let example = EXAMPLES.iter().find(|example| example.name == name);
     let example = example.expect("the command line takes only the names of examples");
+    example.check_system(OperatorSystem::current(Path::exists))?;
 
     if fs::symlink_metadata(name).is_ok() {
         let cause = format!("`{name}` exists already and was not changed");
@@ -102,4 +121,21 @@ fn print_summary(global: &GlobalArgs, example: &Example) -> io::Result<()> {
     let found = format!("{}; {files}", example.title());
     out.write_check(StatusMark::Done, &format!("wrote {name}/"), 0, &found)?;
     out.write_line(&format!("next: cd {name}, and follow README.md"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mac_is_offered_only_the_examples_for_boards() {
+        let mac = OperatorSystem::MacOs { has_homebrew: true };
+        let offered = EXAMPLES
+            .iter()
+            .filter(|example| example.check_system(mac).is_ok());
+
+        let mut names: Vec<&str> = offered.map(|example| example.name).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["minimal", "sdtd", "velib", "weather"]);
+    }
 }
