@@ -32,6 +32,13 @@ look_up() { # name
     tr -d ' ' | keep_usable
 }
 
+# Prints lines `NAME ADDRESS`. A peer is never at an address of this host, such as that of Docker's bridge.
+print_answers() { # name
+  for found in $(look_up "$1"); do
+    if [ "$1" = "$own_name" ] || ! is_local "$found"; then echo "$1 $found"; fi
+  done
+}
+
 # Filters IPv4 addresses: no other host reaches this one by loopback, and the floating address moves on.
 keep_usable() {
   grep -axE '[0-9]{1,3}(\.[0-9]{1,3}){3}' | grep -vE '^(127|0)\.' | grep -vxF "${floating_address:-none}"
@@ -60,7 +67,7 @@ has_line() { case "$newline$1$newline" in *"$newline$2$newline"*) ;; *) return 1
 newline='
 '
 
-is_local() { case " $(hostname -I 2>/dev/null) " in *" ${1:-none} "*) ;; *) return 1 ;; esac } # address
+is_local() { case " $local_addresses " in *" ${1:-none} "*) ;; *) return 1 ;; esac } # address
 
 source_address_to() { # address
   ip -4 route get "$1" 2>/dev/null | sed -n 's/.* src \([0-9.]*\).*/\1/p' | keep_usable
@@ -85,9 +92,14 @@ choose_own_address() {
   [ -n "$answer$own_address" ] || { choose_address "$own_name" && return; }
 
   peer=$(printf '%s\n' "$answers" | awk -v own="$own_name" '$1 != own { print $2; exit }')
-  if [ -n "$peer" ] && source_address_to "$peer"; then return; fi
-  if is_local "$own_address"; then echo "$own_address" && return; fi
-  if [ -n "$own_address" ] && source_address_to "$own_address"; then return; fi
+  routed=$([ -z "$peer" ] || source_address_to "$peer")
+  # With a cable and Wi-Fi, the route changes between two addresses of one network, and both work.
+  if is_local "$own_address" && { [ -z "$routed" ] || [ "${routed%.*.*}" = "${own_address%.*.*}" ]; }; then
+    echo "$own_address" && return
+  fi
+  if [ -n "$routed" ]; then echo "$routed" && return; fi
+  # Without a route the link is down, and the address may come back.
+  if [ -n "$own_address" ]; then source_address_to "$own_address" || echo "$own_address"; return; fi
   choose_address "$own_name"
 }
 
@@ -98,42 +110,63 @@ save() { # file text
 }
 
 # Gives /etc/hosts a line for each of these addresses. Debian maps a host's own name to 127.0.1.1, which would win over
-# such a line. So the name is taken off that line, whose comment keeps the original.
+# such a line. So the name is taken off that line, whose comment keeps the original. Names that a user adds to any line stay.
 write_hosts_file() { # lines
   flock 9
+  staged=$hosts_file.sdtd-names
   old=$(cat "$hosts_file") || return 1
-  new=$(printf '%s\n' "$old" | addresses=$1 awk -v mark="$mark $cluster" '
+  # A failed write in place has left the file empty.
+  text=${old:-$(cat "$staged" 2>/dev/null)}
+  new=$(printf '%s\n' "$text" | addresses=$1 awk -v mark="$mark $cluster" '
+    # Returns the names of this line that are not keys of `left_out`, each after a space.
+    function names_but(left_out,   i, result) {
+      for (i = 2; i <= NF && $i !~ /^#/; i++) if (!(tolower($i) in left_out)) result = result " " $i
+      return result
+    }
     BEGIN {
       count = split(ENVIRON["addresses"], lines, "\n")
-      for (i = 1; i <= count; i++) { split(lines[i], pair, " "); wanted[tolower(pair[1])] = pair[2] "\t" pair[1] "\t" mark }
+      for (i = 1; i <= count; i++) { split(lines[i], pair, " "); address[tolower(pair[1])] = pair[2] }
+      was = mark ", was: "; split("", none); if (!count) split("", address)
     }
-    substr($0, length($0) - length(mark) + 1) == mark {
-      if (wanted[tolower($2)] == $0) { print; is_written[tolower($2)] = 1 }
+    { line = $0; sub(/\r$/, "", line); at = index(line, was) }
+    substr(line, length(line) - length(mark) + 1) == mark {
+      name = tolower($2); split("", own); own[name]; aliases = names_but(own)
+      if (name in address) { print address[name] "\t" $2 aliases "\t" mark; is_written[name] = 1 }
+      else if (aliases != "") print $1 aliases
       next
     }
-    (at = index($0, mark ", was: ")) && at == index($0, "#") { $0 = substr($0, at + length(mark ", was: ")) }
-    $1 ~ /^127\./ {
-      others = ""; is_cluster_name = 0
-      for (i = 2; i <= NF && $i !~ /^#/; i++) if (wanted[tolower($i)] != "") is_cluster_name = 1; else others = others " " $i
-      if (is_cluster_name) $0 = (others == "" ? "" : $1 others "\t") mark ", was: " $0
+    at && at == index($0, "#") {
+      original = substr($0, at + length(was))
+      split("", had); for (i = split(tolower(original), words, " "); i > 0; i--) had[words[i]]
+      added = at > 1 ? names_but(had) : ""
+      $0 = original
+      if (added != "" && !sub(/[ \t]*#/, added " #")) $0 = $0 added
+      at = 0
+    }
+    # Another cluster has rewritten this line since. It restores what is left in its comment.
+    at && !count { $0 = substr($0, 1, index($0, ", was: ") + 6) substr($0, at + length(was)) }
+    $1 ~ /^127\./ && (others = names_but(address)) != names_but(none) {
+      $0 = (others == "" ? "" : $1 others "\t") was $0
     }
     { print }
-    END { for (i = 1; i <= count; i++) { split(lines[i], pair, " "); if (!is_written[tolower(pair[1])]) print wanted[tolower(pair[1])] } }
-  ') || return 1
+    END {
+      for (i = 1; i <= count; i++) {
+        split(lines[i], pair, " ")
+        if (!is_written[tolower(pair[1])]) print pair[2] "\t" pair[1] "\t" mark
+      }
+    }') || return 1
   [ "$new" != "$old" ] || return 0
 
-  staged=$hosts_file.sdtd-names
+  [ -z "$old" ] || cp -p "$hosts_file" "$staged" || { rm -f "$staged"; return 1; }
+  (umask 022 && printf '%s\n' "$new" >"$staged") && sync "$staged" || return 1
   # A rename can't replace a mount point, such as a container's /etc/hosts.
-  cp -p "$hosts_file" "$staged" && printf '%s\n' "$new" >"$staged" && sync "$staged" &&
-    { mv -f "$staged" "$hosts_file" 2>/dev/null || cat "$staged" >"$hosts_file"; }
-  status=$?
-  rm -f "$staged"
-  return "$status"
+  mv -f "$staged" "$hosts_file" 2>/dev/null || { cat "$staged" >"$hosts_file" && rm -f "$staged"; }
 } 9<"${hosts_file%/*}"
 
 refresh() {
   find_sources
-  answers=$(for name in $names; do look_up "$name" | sed "s/^/$name /" & done; wait)
+  local_addresses=$(hostname -I 2>/dev/null)
+  answers=$(for name in $names; do print_answers "$name" & done; wait)
 
   flock 8
   known=$(cat addresses 2>/dev/null) own_address=$(cat own-address 2>/dev/null)
@@ -149,8 +182,8 @@ refresh() {
   [ -z "$readers" ] || systemctl try-reload-or-restart --no-block $readers 2>/dev/null
   address=$(address_in "$addresses" "$own_name")
   is_local "$address" && save own-address "$address" || return 0
-  # The sockets of running instances are bound to an address that is gone.
-  if [ -n "$own_address" ] && [ -n "$units" ] && ! is_local "$own_address"; then
+  # The sockets of running instances are bound to the old address.
+  if [ -n "$own_address" ] && [ -n "$units" ]; then
     # shellcheck disable=SC2086
     systemctl try-restart --no-block $units 2>/dev/null
   fi

@@ -4,7 +4,8 @@ use sdtd_testkit::ShellTest;
 
 const DEBIAN_HOSTS: &str = "127.0.0.1 localhost\n127.0.1.1 pi1.lan pi1\n10.0.0.9 printer # mine\n";
 
-/// The host pi1 at 10.0.0.1. Its fake `getent` answers from the file `answers`.
+/// The host pi1. Its fake `getent` answers from the file `answers`, and its addresses are in the file
+/// `own`, with the source of all routes first.
 struct Host(ShellTest);
 
 impl Host {
@@ -23,7 +24,7 @@ impl Host {
                     getent() {{ [ \"$2\" = 'hosts:mdns4 [NOTFOUND=return] dns' ] && grep \" $4$\" {folder}/answers; }}
                     timeout() {{ shift; \"$@\"; }}
                     hostname() {{ cat {folder}/own; }}
-                    ip() {{ echo \"$4 dev eth0 src $(cat {folder}/own) uid 0\"; }}
+                    ip() {{ echo \"$4 dev eth0 src $(cut -d ' ' -f 1 {folder}/own) uid 0\"; }}
                     systemctl() {{ echo \"$1 $3\" >>{folder}/calls; }}"
                 ),
             );
@@ -82,7 +83,7 @@ fn instances_restart_when_their_own_address_is_gone() {
         // Avahi answers with the address of Docker's bridge.
         let lines = host.run("refresh", "172.17.0.1 pi1.local");
 
-        assert_eq!(lines, ["10.0.0.2 pi2.local", "10.0.0.11 pi1.local"]);
+        assert_eq!(lines, ["10.0.0.11 pi1.local", "10.0.0.2 pi2.local"]);
         assert!(host.0.read("calls").ends_with("try-restart db\n"));
     }
 }
@@ -127,5 +128,37 @@ fn the_own_name_leaves_loopback_until_the_lines_are_deleted() {
 
         host.run("delete", "");
         assert_eq!(host.0.read("etc/hosts"), DEBIAN_HOSTS);
+    }
+}
+
+#[test]
+fn a_second_interface_or_a_lost_link_changes_nothing() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        let expected = host.run("refresh", BOTH);
+        let docker = "172.17.0.1 pi1.local\n172.17.0.1 pi2.local";
+        for (own, answers) in [("10.0.0.51 10.0.0.1", BOTH), (" 172.17.0.1", docker)] {
+            host.0.write("own", own);
+            assert_eq!(host.run("refresh", answers), expected, "{own}");
+            assert_eq!(host.0.read("calls"), "");
+        }
+    }
+}
+
+#[test]
+fn names_that_a_user_adds_to_rewritten_lines_stay() {
+    for host in Host::in_each_shell("pi1") {
+        host.run("refresh", "10.0.0.1 pi1");
+        let edited = host
+            .0
+            .read("etc/hosts")
+            .replace("pi1.lan\t", "pi1.lan me\t");
+        host.0
+            .write("etc/hosts", &edited.replace("\tpi1\t", "\tpi1 db\t"));
+
+        assert_eq!(host.run("refresh", ""), ["10.0.0.1 pi1 db"]);
+        host.run("delete", "");
+
+        let expected = DEBIAN_HOSTS.replace(" pi1\n", " pi1 me\n") + "10.0.0.1 db\n";
+        assert_eq!(host.0.read("etc/hosts"), expected);
     }
 }
