@@ -67,8 +67,7 @@ fn name_check(
 #[must_use]
 pub(crate) fn kept_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
     let cluster = input.cluster;
-    let names = names_of(cluster.listed_hosts().map(|(_, host)| host));
-    if names.is_empty() {
+    if names_of(cluster.listed_hosts().map(|(_, host)| host)).is_empty() {
         return None;
     }
 
@@ -80,9 +79,7 @@ pub(crate) fn kept_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
             continue;
         };
         let paths = NamesPaths::new(cluster, host);
-        // A name that is new in the inventory is no fault of the running cluster.
-        let is_outdated = paths.kept_names(facts).is_superset(&names)
-            && !paths.needed_addresses(&known, facts).is_empty();
+        let is_outdated = !paths.outdated_names(&known, facts).is_empty();
         if is_outdated || !facts.is_unit_running(&paths.helper.unit) {
             hosts.push(name.as_str());
         }

@@ -11,8 +11,6 @@ use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, FactsRequest, HostFacts};
 use sdtd_inventory::{Cluster, Host};
 
-use crate::view::client_addresses::floating_address;
-
 use super::helper_unit::{HelperKind, HelperUnit};
 
 /// The parts of the keeper of names on a host.
@@ -55,6 +53,22 @@ impl NamesPaths {
             .collect()
     }
 
+    /// Returns the names that the host keeps under a wrong address or none, which a deploy corrects.
+    pub fn outdated_names(
+        &self,
+        known: &KnownAddresses<'_>,
+        facts: &HostFacts,
+    ) -> BTreeSet<String> {
+        let lines = self.needed_addresses(known, facts);
+        let mut names = self.kept_names(facts);
+        names.retain(|name| {
+            lines
+                .iter()
+                .any(|line| line.split(' ').next() == Some(name))
+        });
+        names
+    }
+
     /// Returns the lines of [`Self::given`] that the host needs: for each name that it does not
     /// keep yet, can't resolve, or resolves to an address that the name's host has lost.
     pub fn needed_addresses(&self, known: &KnownAddresses<'_>, facts: &HostFacts) -> Vec<String> {
@@ -82,6 +96,17 @@ pub(crate) fn names_of<'a>(hosts: impl Iterator<Item = &'a Host>) -> BTreeSet<St
         .filter(|host| host.has_dns_name() && is_keepable(&host.address))
         .map(|host| host.address.clone())
         .collect()
+}
+
+/// Returns the address that moves among the load balancer's hosts, without its prefix length.
+pub(crate) fn floating_address<'a>(cluster: &'a Cluster, catalog: &Catalog) -> Option<&'a str> {
+    cluster.services.iter().find_map(|(name, service)| {
+        let descriptor = &catalog.service_folder(name)?.descriptor;
+        let setting = service
+            .settings
+            .get(descriptor.floating_address.as_ref()?)?;
+        setting.as_str()?.split('/').next()
+    })
 }
 
 /// Whether a text is a host name (RFC 1123) whose line in `/etc/hosts` may be replaced.

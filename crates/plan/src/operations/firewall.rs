@@ -18,10 +18,9 @@ use crate::check::exposure::{clients_of_port, clients_of_random_ports};
 use crate::desired::compare::StepCollector;
 use crate::desired::{DesiredFile, sdtd_file};
 use crate::hosts::firewall::{FirewallPaths, NFT_MARKERS, NFT_PACKAGE};
-use crate::hosts::names::KnownAddresses;
+use crate::hosts::names::{KnownAddresses, floating_address};
 use crate::input::PlanError;
 use crate::records::predicted_facts::facts_after_waves;
-use crate::view::client_addresses::floating_address;
 
 use super::clean_up::push_final_operation;
 use super::helper_unit::{helper_file, helper_removal, load_helper, write_helper_files};

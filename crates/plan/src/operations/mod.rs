@@ -136,7 +136,7 @@ pub(crate) enum OperationKind {
     RecordDataFolders,
     /// Restart instances at the user's request, one after another.
     RestartOnRequest,
-    /// Wait until a role is healthy with the members of a host that is back.
+    /// Wait until a role is healthy with the members of a host that is back, or has moved.
     WaitUntilHealthy,
     /// Remove leaving voters, one after another.
     RemoveVoters,

@@ -12,18 +12,18 @@ use serde_json::json;
 use sdtd_facts::{Facts, HostFacts};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::format::shell::quote;
-use sdtd_plan_model::{Batch, Step};
+use sdtd_plan_model::{Batch, Step, Wave};
 
 use crate::desired::compare::StepCollector;
 use crate::desired::{DesiredFile, sdtd_file};
 use crate::hosts::helper_unit::{HelperKind, HelperUnit};
-use crate::hosts::names::{KnownAddresses, NamesPaths, names_of};
+use crate::hosts::names::{KnownAddresses, NamesPaths, floating_address, names_of};
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanError;
 use crate::records::predicted_facts::facts_after_waves;
-use crate::view::client_addresses::floating_address;
 
 use super::clean_up::push_final_operation;
+use super::command_plan::instance_batch;
 use super::helper_unit::{helper_file, helper_removal, load_helper, write_helper_files};
 use super::host_preparation::sdtd_file_step;
 use super::stage_context::StageContext;
@@ -67,7 +67,40 @@ pub(crate) fn push_name_keeping(
         push_final_operation(OperationKind::ForgetNames, title, batches, found);
     }
     found.push(first.after_on_host([Dependency::HostPreparation]));
+    if is_installed && stage.stage.is_final() {
+        push_waits_for_moved_hosts(stage, found);
+    }
     Ok(())
+}
+
+/// Adds operations that wait for the instances whose hosts the others get to know anew. Java caches
+/// an address for 30 s, and peers then retry with backoff, so the verification would come too early.
+fn push_waits_for_moved_hosts(stage: &StageContext<'_>, found: &mut FoundOperations) {
+    let context = stage.context;
+    let known = KnownAddresses::new(context.cluster, context.catalog, context.facts);
+    let mut outdated = BTreeSet::new();
+    for (host, facts) in context.listed_hosts_with_facts() {
+        outdated.extend(NamesPaths::new(context.cluster, host).outdated_names(&known, facts));
+    }
+
+    for role in stage.role_contexts() {
+        let instances = role
+            .reachable_instances()
+            .map(|(instance, _)| &instance.member);
+        let moved = instances.filter(|member| outdated.contains(&member.address));
+        let because = "the other hosts get its address";
+        let wave = Wave {
+            batches: moved
+                .map(|member| instance_batch(member, because, Vec::new()))
+                .collect(),
+            ready: role.spec.ready.clone(),
+            within: role.spec.restart.within,
+            ..Wave::default()
+        };
+        let title = format!("wait until {} is reached at its new address", role.role);
+        let wait = role.operation(OperationKind::WaitUntilHealthy, title, wave);
+        found.push(wait.after([Dependency::Everything]));
+    }
 }
 
 fn name_batches(

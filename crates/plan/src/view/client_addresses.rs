@@ -9,6 +9,8 @@ use sdtd_inventory::Cluster;
 use sdtd_model::event::ClientAddress;
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
+use crate::hosts::names::floating_address;
+
 /// The maximum number of URLs that are shown for one page. Any of them serves the page, or leads to
 /// the instance that does.
 const MAX_URLS: usize = 3;
@@ -183,15 +185,4 @@ impl<'a> LoadBalancer<'a> {
         }
         addresses
     }
-}
-
-/// Returns the address that moves among the load balancer's hosts, without its prefix length.
-pub(crate) fn floating_address<'a>(cluster: &'a Cluster, catalog: &Catalog) -> Option<&'a str> {
-    cluster.services.iter().find_map(|(name, service)| {
-        let descriptor = &catalog.service_folder(name)?.descriptor;
-        let setting = service
-            .settings
-            .get(descriptor.floating_address.as_ref()?)?;
-        setting.as_str()?.split('/').next()
-    })
 }
