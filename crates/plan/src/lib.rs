@@ -117,13 +117,13 @@ pub use status_notes::{StatusNotes, status_notes};
 pub use transitions::addresses::lost_voters_problem;
 pub use transitions::host_replacement::{hosts_being_replaced, unknown_host_refusal};
 pub use transitions::migrations::{postponed_migration_note, values_to_discover};
+pub use transitions::newer_version::NewerVersion;
 pub use transitions::packages_in_use::{different_package_warnings, hosts_lacking};
 pub use transitions::relocation::{is_relocated, is_relocation_plan, relocation_refusal};
 pub use transitions::secret_settings::{SecretSetting, secret_settings, secrets_to_mask};
 pub use transitions::security_steps::{
     final_security_state, recorded_security, security_change_refusal,
 };
-pub use transitions::version_advice::NewerVersion;
 pub use transitions::versions::feature_raise_after_finalization;
 pub use view::client_addresses::client_addresses;
 pub use view::cluster_description::{

@@ -7,8 +7,9 @@ use crate::input::PlanInput;
 use crate::planner::damaged_file_notes;
 use crate::records::removed_services::removed_service_notes;
 use crate::transitions::migrations::recorded_migration_notes;
+use crate::transitions::newer_version::NewerVersion;
 use crate::transitions::relocation::pending_addresses_note;
-use crate::transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
+use crate::transitions::version_advice::{newer_versions, support_warnings};
 use crate::transitions::versions::recorded_finalization_notes;
 
 /// The notes on a cluster that follow from its facts, by subject.

@@ -9,6 +9,7 @@ pub(crate) mod config_fingerprint;
 pub(crate) mod damage;
 pub(crate) mod empty_data_guard;
 pub(crate) mod initialized_data;
+pub(crate) mod needrestart;
 
 use std::collections::BTreeSet;
 

@@ -7,7 +7,6 @@ pub(crate) mod current_instances;
 pub(crate) mod firewall;
 pub(crate) mod helper_unit;
 pub(crate) mod names;
-pub(crate) mod needrestart;
 pub(crate) mod paths;
 pub(crate) mod platform;
 pub(crate) mod preflight_fixes;

@@ -30,7 +30,7 @@ pub(crate) fn name_prefix(cluster: &Cluster) -> String {
 pub struct HostPaths {
     /// The root directory of a local host, prepended to every path; empty on a real host.
     pub root: String,
-    pub(super) cluster: ClusterName,
+    pub(crate) cluster: ClusterName,
     /// The cluster's [`name_prefix`].
     prefix: String,
 }

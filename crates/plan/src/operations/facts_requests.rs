@@ -12,10 +12,10 @@ use sdtd_facts::FactsRequest;
 use sdtd_inventory::{Cluster, HostConnection, Service};
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 
+use crate::desired::needrestart;
 use crate::desired::{DesiredInstance, init_marker_path};
 use crate::hosts::firewall::FirewallPaths;
 use crate::hosts::names::NamesPaths;
-use crate::hosts::needrestart;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
 use crate::hosts::platform::python_interpreter_paths;
 use crate::hosts::preflight_fixes::PreflightFix;

@@ -9,8 +9,8 @@ use sdtd_plan_model::{FolderClaim, Step, format_move_records};
 
 use crate::desired::compare::StepCollector;
 use crate::desired::damage::is_invalid_json;
+use crate::desired::needrestart;
 use crate::desired::{DesiredFile, DesiredFolder, sdtd_file};
-use crate::hosts::needrestart;
 use crate::hosts::paths::{HostPaths, is_hook_path};
 use crate::hosts::role_moves;
 use crate::input::PlanError;

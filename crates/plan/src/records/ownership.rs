@@ -21,8 +21,8 @@ use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::read_marked_block;
 
 use crate::desired::damage::has_sdtd_header;
+use crate::desired::needrestart;
 use crate::hosts::helper_unit::{HelperKind, HelperUnit};
-use crate::hosts::needrestart;
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
 

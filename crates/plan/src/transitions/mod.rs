@@ -15,6 +15,7 @@ pub(crate) mod generated_values;
 pub(crate) mod host_replacement;
 pub(crate) mod kept_versions;
 pub(crate) mod migrations;
+pub(crate) mod newer_version;
 pub(crate) mod packages_in_use;
 pub(crate) mod relocation;
 pub(crate) mod runtime_patches;

@@ -15,7 +15,7 @@ use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::PlanInput;
 use crate::packages::package_link;
 
-use super::version_advice::NewerVersion;
+use super::newer_version::NewerVersion;
 
 /// Returns the path of a runtime's `release` file on a host; `None` if the service is no runtime.
 pub(crate) fn release_file(

@@ -1,52 +1,19 @@
 //! Advice on the deployed versions: which are untested or at their end of life, and which upgrades
 //! exist.
 
-use std::fmt;
-
-use serde::Serialize;
-
 use sdtd_catalog::ServiceDescriptor;
 use sdtd_catalog::release_line::{is_older_version, is_same_line, release_line};
 use sdtd_inventory::Service;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::ServiceName;
 
 use crate::input::PlanInput;
 
 use super::finalization::recorded_versions;
 use super::migrations::has_unfinished_migration;
+use super::newer_version::NewerVersion;
 use super::runtime_patches::newer_runtime_patch;
 use super::versions::possible_upgrades;
-
-/// A version that is newer than the one that a service runs, with the commands to upgrade to it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct NewerVersion {
-    /// The service for which a newer version exists.
-    pub service: ServiceName,
-    /// The newer version.
-    pub version: String,
-    /// The commands that upgrade to the version, in order.
-    pub commands: Vec<String>,
-    /// Whether the commands only have an effect once the hosts' distribution has the version.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub depends_on_distribution: bool,
-}
-
-impl fmt::Display for NewerVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let commands = self.commands.join("`, then `");
-        write!(
-            f,
-            "newer: {} {}, with `{commands}`",
-            self.service, self.version
-        )?;
-        if self.depends_on_distribution {
-            f.write_str("; if this line stays, the hosts' Linux does not have that patch yet")?;
-        }
-        Ok(())
-    }
-}
 
 /// Warns of each version that has reached its end of life, and of each patch that is not tested.
 #[must_use]

@@ -6,9 +6,9 @@
 
 use sdtd_facts::{FactsRequest, HostFacts};
 
-use crate::desired::{DesiredFile, sdtd_file};
+use crate::hosts::paths::HostPaths;
 
-use super::paths::HostPaths;
+use super::{DesiredFile, sdtd_file};
 
 /// The directory of needrestart's drop-ins, which its package creates.
 const DROP_IN_DIR: &str = "/etc/needrestart/conf.d";
