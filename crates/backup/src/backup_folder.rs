@@ -195,7 +195,9 @@ impl BackupFolder {
 
         let format = serde_json::from_str::<Format>(text);
         let reason = match format.map(|found| found.format.cmp(&BACKUP_FORMAT_VERSION)) {
-            Ok(Ordering::Greater) => "a later version of sdtd wrote it".to_owned(),
+            Ok(Ordering::Greater) => {
+                "a later version of sdtd wrote it, so restore it with that version".to_owned()
+            }
             Ok(Ordering::Less) => {
                 "a build of sdtd from before 1.0.0 wrote it, and only that build can restore it"
                     .to_owned()
