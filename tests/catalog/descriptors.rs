@@ -162,6 +162,8 @@ fn every_role_renders_strictly_on_every_host_and_in_every_version() {
                     let mut suspicious = suspicious
                         .iter()
                         .filter(|word| !is_program || word.starts_with('{'));
+                    // HAProxy has a method of resolution with this name.
+                    let text = text.replace("init-addr libc,none", "");
                     let found = suspicious.find(|word| text.contains(**word));
                     let is_intended = text.contains("shade=none");
                     assert!(
@@ -189,12 +191,12 @@ fn is_documented(name: &str) -> bool {
         })
 }
 
-/// Returns the environments of all hooks in a plan, both of steps and of probes.
+/// Returns the environments of the services' hooks in a plan, both of steps and of probes.
 fn hook_environments(plan: &Plan) -> Vec<&BTreeMap<String, String>> {
     let batches = plan.waves.iter().flat_map(|wave| &wave.batches);
     let steps = batches.flat_map(|batch| &batch.steps);
     let of_steps = steps.filter_map(|step| match step {
-        Step::Once { env, .. } => Some(env),
+        Step::Once { env, hook, .. } if hook.contains("/hooks/") => Some(env),
         _ => None,
     });
     let of_probes = plan.view.members.iter().map(|member| &member.env);

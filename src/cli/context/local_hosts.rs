@@ -50,9 +50,8 @@ mod tests {
             folder: "/".as_ref(),
         };
         let is_accepted = |host: &str, system| {
-            let text = format!(
-                "cluster: c\nhosts: {{ a: {host} }}\nservices: {{ zookeeper: {{ servers: 1 }} }}"
-            );
+            let text =
+                format!("cluster: c\nhosts: {{ a: {host} }}\nservices: {{ dashboard: {{}} }}");
             let (cluster, _) = check_inventory(&text, &context).unwrap();
             check_local_hosts(&cluster, system).is_ok()
         };

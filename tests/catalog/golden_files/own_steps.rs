@@ -22,7 +22,7 @@ pub fn select_own_steps(rendered: &Rendered, cluster: &Cluster, service: &str) -
     let mut own = Vec::new();
     let mut known_parts = BTreeSet::new();
     for (step, owner) in steps {
-        if owner.is_some_and(|owner| owner != service) {
+        if owner.is_some_and(|owner| owner != service) || keeps_names(step) {
             continue;
         }
         let mut step = step.clone();
@@ -51,6 +51,21 @@ pub fn select_own_steps(rendered: &Rendered, cluster: &Cluster, service: &str) -
         }
     }
     own
+}
+
+/// Whether a step installs the unit that keeps the hosts' addresses. It is the same in each case
+/// whose hosts have names, and the scenario `name-resolution` shows it.
+fn keeps_names(step: &Step) -> bool {
+    let (Step::Dir { path: name, .. }
+    | Step::File { path: name, .. }
+    | Step::Once { hook: name, .. }
+    | Step::Unit { unit: name, .. }) = step
+    else {
+        return false;
+    };
+    let in_state = name.strip_prefix("/var/lib/sdtd/");
+    name.contains("sdtd-names-")
+        || in_state.is_some_and(|path| path.split('/').nth(1) == Some("names"))
 }
 
 /// Returns the steps that belong to no single service.

@@ -54,7 +54,7 @@ async fn not_found_error_lists_every_source_tried() {
     assert_eq!(whys[6], "`no-such-mvn` is not installed here");
     assert_eq!(
         whys[7],
-        "this needs a JDK 3 with jlink, but none is installed here"
+        "this needs a JDK 3.9.1 with jlink, but none is installed here"
     );
     assert!(
         text.starts_with("no package of mill 3.9.1 for x86_64\n  folder "),
