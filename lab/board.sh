@@ -1,16 +1,19 @@
-# The virtual board: a node that is a whole emulated machine, as close to a Raspberry Pi 5 as Debian and qemu allow.
+# The virtual board: a node that is a whole emulated machine, as close to a Raspberry Pi as Debian and qemu allow.
 # `lab` sources this file. The board is made like any other node, and its root is then copied into a disk image.
 # shellcheck shell=bash disable=SC2034 # `lab` uses these variables too
 
-# Debian 13's kernel with 16 KiB pages. Raspberry Pi OS also has timesyncd, which restores the last known time at boot.
-BOARD_PACKAGES=linux-image-arm64-16k,initramfs-tools,udev,kmod,systemd-timesyncd
+# `board` has the core of a Pi 5, and pages of 16 KiB. `board4` has that of a Pi 4: ARMv8.0, which lacks such pages.
+declare -A BOARD_CPU=([board]=cortex-a76 [board4]=cortex-a72)
+declare -A BOARD_KERNEL=([board]=linux-image-arm64-16k [board4]=linux-image-arm64)
+# Raspberry Pi OS also has timesyncd, which restores the last known time at boot.
+BOARD_PACKAGES=initramfs-tools,udev,kmod,systemd-timesyncd
 BOARD_MEMORY_MB=4096
 # The firmware of a Raspberry Pi adds `cgroup_disable=memory` too.
 BOARD_KERNEL_OPTIONS='root=/dev/vda rw console=ttyAMA0 cgroup_disable=memory fsck.repair=yes quiet'
 # These only speed up emulation: without address space randomization, qemu reuses its translations for each new process.
 BOARD_KERNEL_OPTIONS+=' norandmaps mitigations=off init_on_alloc=0 transparent_hugepage=never'
 
-is_board() { [[ $(node_arch "$1") == board ]]; } # NODE
+is_board() { [[ $(node_arch "$1") == board* ]]; } # NODE
 
 need_board_tools() {
   command -v qemu-system-aarch64 >/dev/null || install_packages qemu-system-arm
@@ -36,16 +39,17 @@ make_board_disk() { # NODE
 }
 
 start_board() { # NODE
-  local d=$HOSTS/$1 mac
+  local d=$HOSTS/$1 mac cpu
+  cpu=${BOARD_CPU[$(node_arch "$1")]}
   printf -v mac '02:73:64:74:65:%02x' "$(address "$1" | cut -d. -f4)"
   ip tuntap add "vb-$1" mode tap
   ip link set "vb-$1" master "$BRIDGE" up
-  # The Cortex-A76 is the Pi 5's core. qemu always has a real-time clock, so it starts in 1970 as one without a battery.
+  # qemu always has a real-time clock, so it starts in 1970 as one without a battery.
   # With -icount, a busy board's clock advances by 2 ns for each instruction. Otherwise timeouts in systemd and the
   # services would expire, since emulation is far slower than any real board.
   (
     spawn "$1" "$1" qemu-system-aarch64 -nodefaults -display none -serial stdio \
-      -machine virt,gic-version=3 -cpu cortex-a76 -smp 1 -icount shift=1 -m "$BOARD_MEMORY_MB" -rtc base=1970-01-02 \
+      -machine virt,gic-version=3 -cpu "$cpu" -smp 1 -icount shift=1 -m "$BOARD_MEMORY_MB" -rtc base=1970-01-02 \
       -kernel "$d"/root/boot/vmlinuz-* -initrd "$d"/root/boot/initrd.img-* -append "$BOARD_KERNEL_OPTIONS" \
       -drive "file=$d/board.img,format=raw,if=virtio,discard=unmap" -device virtio-rng-pci \
       -netdev "tap,id=link,ifname=vb-$1,script=no,downscript=no" -device "virtio-net-pci,netdev=link,mac=$mac,romfile="
