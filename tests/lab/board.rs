@@ -1,5 +1,6 @@
 //! Each service on the virtual board: an emulated machine with 16 KiB pages, without cgroup's memory
-//! controller, and with a clock in the past (`lab/README.md`).
+//! controller, and with a clock in the past (`lab/README.md`). One test has the older processor of
+//! a Raspberry Pi 4 instead.
 //!
 //! The board is some fifty times slower than this machine. So the tests share it, and each deploys
 //! the least that its services need to pass their verification.
@@ -27,14 +28,7 @@ pub fn kafka_and_postgresql_survive_a_reboot_and_a_power_cut(lab: &mut Lab) {
     );
     deploy(lab, &cli, &services);
 
-    // The broker decompresses each batch to validate it, with a native library for most codecs.
-    let codecs = ["gzip", "snappy", "lz4", "zstd"];
-    let broker = format!("-b {}:9092 -t kept -m 60", address("pi1"));
-    for codec in codecs {
-        let message = format!("(yes {codec} | head -n 50 | tr -d '\\n'; echo)");
-        run(&cli, &format!("{message} | kcat -P {broker} -z {codec}"));
-    }
-    let mut messages = codecs.map(|codec| codec.repeat(50) + "\n").concat();
+    let mut messages = produce_with_each_codec(&cli);
     lab.on("pi1", &psql_command("create table notes as select 1"));
 
     let boot_id = "cat /proc/sys/kernel/random/boot_id";
@@ -58,7 +52,7 @@ pub fn kafka_and_postgresql_survive_a_reboot_and_a_power_cut(lab: &mut Lab) {
     assert_eq!(lab.try_on("pi1", "cat /var/tmp/unsynced").stdout, "");
 
     wait_until_healthy(&cli).assert_contains(&["power"]);
-    assert_eq!(run(&cli, &format!("kcat -C -e {broker}")).stdout, messages);
+    assert_eq!(consume_all(&cli), messages);
     assert_eq!(lab.on("pi1", &psql_command("table notes")), "1\n2\n");
     run(&cli, "sdtd plan --check");
     destroy(lab, &cli);
@@ -77,13 +71,7 @@ total = spark.read.parquet("/tmp/numbers").select(double("id").alias("n")).group
 print("the sum is", total.toPandas().iloc[0, 0])
 "#;
 
-pub fn pyspark_runs_a_job_with_pandas(lab: &mut Lab) {
-    let cli = Cli::new();
-    cli.write("sum/main.py", PANDAS_JOB);
-    cli.write("sum/requirements.txt", "pandas\npyarrow\n");
-    run(&cli, "sdtd lock-requirements sum/requirements.txt");
-    let services = "services:
-  spark:
+const SPARK_WITH_JOB: &str = "spark:
     masters: 1
     workers: 1
     python: true
@@ -94,15 +82,52 @@ pub fn pyspark_runs_a_job_with_pandas(lab: &mut Lab) {
       spark.executor.extraJavaOptions: *options
 jobs:
   sum: { from: ./sum, file: main.py, python: requirements.lock }";
-    deploy(lab, &cli, services);
 
-    wait_for("the job's result", TIMEOUT, || {
-        // Each request starts a JVM on the board, which competes with the job.
-        std::thread::sleep(std::time::Duration::from_secs(60));
-        let log = run(&cli, "sdtd jobs logs sum").stdout;
-        log.contains("the sum is 999000").then_some(()).ok_or(log)
-    });
+pub fn pyspark_runs_a_job_with_pandas(lab: &mut Lab) {
+    let cli = Cli::new();
+    write_pandas_job(&cli);
+    deploy(lab, &cli, &format!("services:\n  {SPARK_WITH_JOB}"));
+    wait_for_pandas_job(&cli);
     destroy(lab, &cli);
+}
+
+/// Runs all cells with the kernel of JupyterLab, and prints the notebook with their outputs.
+const RUN_NOTEBOOK: &str = r"cd /var/lib/jupyter/server/files
+exec runuser -u jupyter -- env PYTHONPATH=/opt/jupyter/lib JUPYTER_PATH=/etc/jupyter/share \
+    PYTHONPYCACHEPREFIX=/var/lib/jupyter/tmp/pycache HOME=/var/lib/jupyter/server/home \
+    python3 -m nbconvert --execute --allow-errors --ExecutePreprocessor.startup_timeout=600 \
+    --to notebook --stdout Welcome.ipynb";
+
+/// Native code that was built for a later processor ends with "Illegal instruction" there.
+pub fn kafka_pyspark_and_the_first_notebook_run_on_a_pi_4(lab: &mut Lab) {
+    lab.mark_changed();
+    lab.recreate_hosts(&["--nodes", "1", "--arch", "board4"]);
+    let features = lab.on("pi1", "grep Features /proc/cpuinfo");
+    assert!(!features.contains("atomics"), "not ARMv8.0: {features}");
+
+    let cli = Cli::new();
+    write_pandas_job(&cli);
+    let services = format!(
+        "services:
+  {KAFKA}
+  jupyter: {{}}
+  {SPARK_WITH_JOB}
+topics: {{ kept: {{ partitions: 1 }} }}"
+    );
+    write_inventory(&cli, &services);
+    run(&cli, "sdtd deploy --yes").assert_contains(&["deployed and verified"]);
+
+    let messages = produce_with_each_codec(&cli);
+    assert_eq!(consume_all(&cli), messages);
+    wait_for_pandas_job(&cli);
+
+    cli.write("notebook.sh", RUN_NOTEBOOK);
+    let script = format!(r#"sdtd exec --within {TIMEOUT} "$(cat notebook.sh)""#);
+    let notebook = run(&cli, &script)
+        .assert_contains(&["image/png", "333334", "|readings|"])
+        .stdout;
+    let has_error = notebook.contains(r#""output_type": "error""#);
+    assert!(!has_error, "{notebook}");
 }
 
 /// Kaleido 0.2.1 exports Plotly's charts, and is linked for pages of 4 KiB.
@@ -209,7 +234,10 @@ fn prepare_board(lab: &mut Lab, cli: &Cli, sections: &str) {
         assert!(time < jiff::Timestamp::now().as_second() - 86_400);
     }
     lab.mark_changed();
+    write_inventory(cli, sections);
+}
 
+fn write_inventory(cli: &Cli, sections: &str) {
     cli.write_inventory(&format!(
         "cluster: board\nssh: {{ config: {} }}\nhosts: {{ pi1: {} }}\n{QUICK_JVM}\n{sections}\n",
         ssh_config().display(),
@@ -233,6 +261,41 @@ fn destroy(lab: &mut Lab, cli: &Cli) {
 fn deploy_and_destroy(lab: &mut Lab, cli: &Cli, sections: &str) {
     deploy(lab, cli, sections);
     destroy(lab, cli);
+}
+
+/// Writes a message to the topic `kept` with each codec, and returns the messages as lines.
+///
+/// The broker decompresses each batch to validate it, with a native library for most codecs.
+fn produce_with_each_codec(cli: &Cli) -> String {
+    let codecs = ["gzip", "snappy", "lz4", "zstd"];
+    for codec in codecs {
+        let message = format!("(yes {codec} | head -n 50 | tr -d '\\n'; echo)");
+        run(cli, &format!("{message} | {} -P -z {codec}", kcat()));
+    }
+    codecs.map(|codec| codec.repeat(50) + "\n").concat()
+}
+
+fn consume_all(cli: &Cli) -> String {
+    run(cli, &format!("{} -C -e", kcat())).stdout
+}
+
+fn kcat() -> String {
+    format!("kcat -b {}:9092 -t kept -m 60", address("pi1"))
+}
+
+fn write_pandas_job(cli: &Cli) {
+    cli.write("sum/main.py", PANDAS_JOB);
+    cli.write("sum/requirements.txt", "pandas\npyarrow\n");
+    run(cli, "sdtd lock-requirements sum/requirements.txt");
+}
+
+fn wait_for_pandas_job(cli: &Cli) {
+    wait_for("the job's result", TIMEOUT, || {
+        // Each request starts a JVM on the board, which competes with the job.
+        std::thread::sleep(std::time::Duration::from_secs(60));
+        let log = run(cli, "sdtd jobs logs sum").stdout;
+        log.contains("the sum is 999000").then_some(()).ok_or(log)
+    });
 }
 
 /// Returns the output of the first `sdtd status` that finds all well.

@@ -227,6 +227,7 @@ pub const TESTS: &[(Level, &str, LabTest)] = named_tests![
     Long: board::zookeeper_hdfs_and_hbase_are_verified,
     Long: board::flink_and_zeppelin_are_verified,
     Long: board::airflow_is_verified,
+    Long: board::kafka_pyspark_and_the_first_notebook_run_on_a_pi_4,
     Long: releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,
     Long: strangers::all_services::engines_reject_unauthenticated_and_cross_origin_requests,
     Long: strangers::all_services::stores_are_firewalled_and_require_authentication,
