@@ -128,6 +128,10 @@ roles:
       - *host
       - *hostname
       - *executor
+      # An entry point, since `core.plugins_folder` is the user's.
+      - { template: programs/sdtd_masking.py, path: "{{ paths.config }}/python/sdtd_masking.py" }
+      - { template: files/entry_points.txt, path: "{{ paths.config }}/python/sdtd_masking-1.dist-info/entry_points.txt" }
+      - { template: files/METADATA, path: "{{ paths.config }}/python/sdtd_masking-1.dist-info/METADATA" }
       - &dags { template: files/dags-source.j2, path: "{{ paths.config }}/dags-source", on_change: reload }
       - { template: _lib/spark-submit.sh.j2, path: "{{ paths.config ~ '/spark/bin/spark-submit' if service.spark }}", mode: "0755", on_change: nothing }
       - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/spark/conf/spark-defaults.conf' if service.spark }}", on_change: nothing }

@@ -19,6 +19,7 @@ import fcntl
 import hmac
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -47,6 +48,8 @@ FIRST_CLEANING_SECONDS = 600
 # How long a task may wait while no other one runs or succeeds.
 MAX_WAITING_SECONDS = 120
 MAX_LISTED_FAULTS = 3
+# Masking a shorter text would garble the logs. Jobs have the same limit.
+MIN_MASKED_LENGTH = 8
 # What to write instead, by a part of the error that a DAG for Airflow 2 causes.
 AIRFLOW_2_CHANGES = {
     "'schedule_interval'": "write `schedule=` instead of `schedule_interval=`",
@@ -113,8 +116,16 @@ def build_environment(settings: Settings) -> dict[str, str]:
         "PYTHONPATH": ":".join([*libraries, str(CONFIG / "python")]),
         "PYTHONPYCACHEPREFIX": str(data / "pycache"),
         "PYTHONUNBUFFERED": "1",
+        "SDTD_MASKED_VALUES": json.dumps(list_masked_values(settings)),
         "TMPDIR": settings["tmp"],
     }
+
+
+def list_masked_values(settings: Settings) -> list[str]:
+    """Returns the lines of the secrets, since logs are masked line by line, and the passwords in the variables' URLs."""
+    lines = [line for value in settings["secret_values"] for line in value.splitlines()]
+    passwords = re.findall(r"://[^/:@\s]+:([^/@\s]+)@", " ".join(settings["variables"].values()))
+    return [value for value in lines + passwords if len(value) >= MIN_MASKED_LENGTH]
 
 
 def describe_spark_connections(master: str) -> dict[str, str]:

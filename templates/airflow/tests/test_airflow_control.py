@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from airflow_control import build_environment, copy_dags, delete_old_logs, summarize_error
+from airflow_control import build_environment, copy_dags, delete_old_logs, list_masked_values, summarize_error
 
 
 def deploy_dags(root: Path, version: str, *names: str) -> list[str]:
@@ -29,10 +29,16 @@ def test_the_copy_of_the_dags_follows_each_deploy(tmp_path: Path, monkeypatch: p
 
 def test_the_database_url_escapes_the_password_and_lists_all_servers() -> None:
     database = {"user": "airflow", "password": "a/b@c", "dbname": "airflow", "host": "pi1,pi2"}
-    host = {"data": "/data", "libraries": "/lib", "requirements": "", "tmp": "/tmp", "variables": {}}
+    host = {"data": "/data", "libraries": "/lib", "requirements": "", "tmp": "/tmp", "variables": {}, "secret_values": []}
     environment = build_environment({"database": database, "config": {}, "secret_key": "k", "connection": {}, "load_balancer": "", **host})
     assert environment["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"] == "postgresql+psycopg://airflow:a%2Fb%40c@/airflow?host=pi1,pi2"
     assert environment["AIRFLOW__API__SECRET_KEY"] != environment["AIRFLOW__API_AUTH__JWT_SECRET"]
+
+
+def test_long_lines_of_secrets_and_passwords_in_urls_are_masked() -> None:
+    variables = {"URL": "postgresql://app:generated@pi1:5432/app", "PAGE": "http://pi1:8080/a@b"}
+    settings = {"secret_values": ["first line\nshort\nthird line"], "variables": variables}
+    assert list_masked_values(settings) == ["first line", "third line", "generated"]
 
 
 def test_only_an_error_of_airflow_2_gets_a_cure() -> None:

@@ -120,7 +120,7 @@ fn a_task_runs_a_spark_program_and_has_its_log(lab: &Lab, cli: &Cli) {
 
     for (task, state, line) in [
         ("workers", "success", "spark://pi2.local"),
-        ("local", "success", "this file has 15 lines"),
+        ("local", "success", "this file has 16 lines"),
         ("misplaced", "failed", "spark_local"),
     ] {
         let log = lab.on(
@@ -130,6 +130,7 @@ fn a_task_runs_a_spark_program_and_has_its_log(lab: &Lab, cli: &Cli) {
         let has_state = |row: &str| row.contains(task) && row.contains(state);
         assert!(states.lines().any(has_state), "{states}\n{log}");
         assert!(log.contains(line), "{log}");
+        assert!(log.contains("login: *** ***"), "{log}");
     }
     run(cli, "sdtd shell postgresql -- -At -c 'table from_dag'")
         .assert_contains(&["IV|it's a \"secret\""]);
