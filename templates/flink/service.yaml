@@ -135,6 +135,7 @@ roles:
       - { template: programs/FlinkAgent.java, path: "{{ paths.config }}/tools/FlinkAgent.java", on_change: nothing }
       - { template: programs/FlinkSqlJob.java, path: "{{ paths.config }}/tools/FlinkSqlJob.java", on_change: nothing }
       - { template: _lib/http-get.pl, path: "{{ paths.config }}/tools/http-get.pl", on_change: nothing }
+      - { template: _lib/webhdfs.pl, path: "{{ paths.config }}/tools/webhdfs.pl", on_change: nothing }
       - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: _lib/programs/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/programs/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }

@@ -310,6 +310,7 @@ roles:
       - *client-site
       - *client-log
       - *client-run
+      - { template: _lib/webhdfs.pl, path: "{{ paths.config }}/client/webhdfs.pl", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java.sh", on_change: nothing }
       - { template: programs/HdfsBackup.java, path: "{{ paths.config }}/src/HdfsBackup.java", on_change: nothing }
       - { template: programs/DumpedEntry.java, path: "{{ paths.config }}/src/DumpedEntry.java", on_change: nothing }

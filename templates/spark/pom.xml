@@ -19,10 +19,5 @@
       <artifactId>spark-sql_2.13</artifactId>
       <version>${spark.version}</version>
     </dependency>
-    <dependency>
-      <groupId>org.eclipse.jdt</groupId>
-      <artifactId>ecj</artifactId>
-      <version>3.33.0</version>
-    </dependency>
   </dependencies>
 </project>

@@ -171,6 +171,7 @@ roles:
       - { template: files/spark-defaults.conf.j2, path: "{{ paths.config }}/tools/spark-defaults.conf", on_change: nothing }
       - { template: programs/SparkAgent.java, path: "{{ paths.config }}/tools/SparkAgent.java", on_change: nothing }
       - { template: programs/SparkJobDriver.java, path: "{{ paths.config }}/tools/SparkJobDriver.java", on_change: nothing }
+      - { template: _lib/webhdfs.pl, path: "{{ paths.config }}/tools/webhdfs.pl", on_change: nothing }
       - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: _lib/programs/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/programs/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
@@ -190,6 +191,7 @@ roles:
       - { template: programs/SparkDriverOutput.java, path: "{{ paths.config }}/tools/SparkDriverOutput.java", on_change: nothing }
       - { template: programs/SparkFailures.java, path: "{{ paths.config }}/tools/SparkFailures.java", on_change: nothing }
       - { template: programs/SparkLag.java, path: "{{ paths.config }}/tools/SparkLag.java", on_change: nothing }
+      - { template: programs/SparkMasterClient.java, path: "{{ paths.config }}/tools/SparkMasterClient.java", on_change: nothing }
       - { template: programs/SparkProgress.java, path: "{{ paths.config }}/tools/SparkProgress.java", on_change: nothing }
       - { template: programs/SparkQueryRules.java, path: "{{ paths.config }}/tools/SparkQueryRules.java", on_change: nothing }
       - { template: programs/SparkSource.java, path: "{{ paths.config }}/tools/SparkSource.java", on_change: nothing }

@@ -3,6 +3,12 @@
 # Each factor is applied only once, and recorded in an xattr of `/`, so that a factor which a user lowers later is kept.
 factor=$(sed -n 's:.*<name>dfs.replication</name><value>\([0-9]*\)</value>.*:\1:p' "$SDTD_CONFIG/datanode/hdfs-site.xml")
 hdfs() { sh "$SDTD_CONFIG/client/run.sh" hdfs "$@"; }
+webhdfs() { sh "$SDTD_CONFIG/client/run.sh" webhdfs "$@"; }
+# A new file system needs none of the three JVMs below.
+if webhdfs GET / op=GETCONTENTSUMMARY | grep -q '"fileCount":0[,}]' &&
+    webhdfs PUT / op=SETXATTR xattr.name=trusted.sdtd.copies "xattr.value=\"$factor\"" flag=CREATE,REPLACE; then
+    exit 0
+fi
 applied=$(hdfs dfs -getfattr -n trusted.sdtd.copies / 2>/dev/null | sed -n 's/^trusted\.sdtd\.copies="\([0-9]*\)"$/\1/p')
 if [ "${applied:-0}" -ge "$factor" ]; then
     echo "all files want $factor copies already, or what somebody said"

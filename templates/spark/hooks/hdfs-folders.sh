@@ -3,6 +3,9 @@
 # to /tmp. The home directory is for Spark 3.5, which creates a relative checkpoint path there before sdtd can redirect it.
 # shellcheck source=/dev/null # rendered beside it
 . "$SDTD_CONFIG/tools/run.sh"
-home=/user/$(id -un)
-change_hdfs -mkdir -p /spark/logs /tmp "$home" && change_hdfs -chown "$(id -un):$(id -gn)" /spark /spark/logs "$home" &&
-    change_hdfs -chmod 1777 /spark/logs /tmp
+for folder in /spark /spark/logs "/user/$(id -un)"; do
+    change_hdfs "$folder" op=MKDIRS && change_hdfs "$folder" op=SETOWNER "owner=$(id -un)" "group=$(id -gn)" || exit
+done
+for folder in /spark/logs /tmp; do
+    change_hdfs "$folder" op=MKDIRS && change_hdfs "$folder" op=SETPERMISSION permission=1777 || exit
+done

@@ -13,7 +13,8 @@ import org.apache.hadoop.shaded.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.spark.SparkConf;
 import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.network.util.JavaUtils;
-import org.eclipse.jdt.core.compiler.batch.BatchCompiler;
+import org.apache.xbean.asm9.ClassWriter;
+import org.apache.xbean.asm9.Opcodes;
 
 /**
  * Runs each job as a supervised driver on a worker. A driver gets a new ID when it moves to another worker, and the
@@ -22,12 +23,13 @@ import org.eclipse.jdt.core.compiler.batch.BatchCompiler;
 public final class SparkAgent extends JobAgent {
     /** How long a driver may take to finish its batches and end. */
     private static final long STOP_WITHIN_MS = 15_000;
-    /** How old a driver's last report may be. It writes one every 30 seconds. */
+    /** How old a driver's last heartbeat may be. It has one every 30 seconds. */
     private static final long MAX_SILENCE_MS = 120_000;
     /** The heap of the test job's executor, in MiB; Spark refuses much less. */
     private static final int TEST_HEAP_MB = 480;
 
     private final Properties defaults = new Properties();
+    private SparkMasterClient client;
 
     SparkAgent() throws IOException {
         try (var input = new FileInputStream(JobValues.TOOLS + "/spark-defaults.conf")) {
@@ -49,6 +51,8 @@ public final class SparkAgent extends JobAgent {
 
     @Override
     void checkRun(JobRun run, JobRun continued) throws Exception {
+        // A submission follows, for which the client gets ready meanwhile.
+        startClient();
         // Only the driver can tell whether a checkpoint fits, once the program has built its query.
         var config = buildConfig(run);
         if (run.kind.equals("sql")) {
@@ -78,7 +82,11 @@ public final class SparkAgent extends JobAgent {
         var work = Files.createTempDirectory("check");
         try {
             Files.writeString(work.resolve(name), script);
-            runProcess(new ProcessBuilder("/usr/bin/python3", "-I", "-m", "py_compile", name).directory(work.toFile()));
+            var compiler = new ProcessBuilder("/usr/bin/python3", "-I", "-m", "py_compile", name).directory(work.toFile()).redirectErrorStream(true).start();
+            var output = new String(compiler.getInputStream().readAllBytes(), UTF_8);
+            if (compiler.waitFor() != 0) {
+                throw new Refusal(output);
+            }
         } finally {
             FileUtils.deleteQuietly(work.toFile());
         }
@@ -86,41 +94,31 @@ public final class SparkAgent extends JobAgent {
 
     @Override
     void submitRun(JobRun run) throws Exception {
-        var work = Files.createTempDirectory("submit");
-        try {
-            var name = nameDriverClass(run);
-            var source = Files.writeString(work.resolve(name + ".java"), "public class " + name + " extends SparkJobDriver { }");
-            var log = new PrintWriter(System.err, true);
-            // The compiled superclass comes first: the class path also has its source, in the configuration folder.
-            var classPath = locateClasses() + File.pathSeparator + System.getProperty("java.class.path");
-            BatchCompiler.compile(new String[] {"-11", "-proc:none", "-nowarn", "-cp", classPath, "-d", work.toString(), source.toString()}, log, log, null);
-            var jar = storage.files.makeQualified(run.locateRunFile("driver.jar"));
-            var description = JSON.createObjectNode().put("job", run.job).put("class", run.kind.equals("jar") ? findMainClass(run) : null).set("run", run.json);
-            storage.writeBytes(jar, buildJar(Map.of(
-                name + ".class", Files.readAllBytes(work.resolve(name + ".class")),
-                "run.json", JSON.writeValueAsBytes(description),
-                // A program can replace `spark.sql.extensions`, but not this.
-                "META-INF/services/org.apache.spark.sql.SparkSessionExtensionsProvider", "SparkQueryRules".getBytes(UTF_8))));
+        var master = startClient();
+        var name = nameDriverClass(run);
+        var subclass = new ClassWriter(0);
+        subclass.visit(Opcodes.V11, Opcodes.ACC_PUBLIC, name, null, "SparkJobDriver", null);
+        var jar = storage.files.makeQualified(run.locateRunFile("driver.jar"));
+        var description = JSON.createObjectNode().put("job", run.job).put("class", run.kind.equals("jar") ? findMainClass(run) : null).set("run", run.json);
+        storage.writeBytes(jar, buildJar(Map.of(
+            name + ".class", subclass.toByteArray(),
+            "run.json", JSON.writeValueAsBytes(description),
+            // A program can replace `spark.sql.extensions`, but not this.
+            "META-INF/services/org.apache.spark.sql.SparkSessionExtensionsProvider", "SparkQueryRules".getBytes(UTF_8))));
 
-            var variables = buildLaunchVariables(run);
-            var settings = buildConfig(run);
-            variables.forEach((variable, value) -> settings.put("spark.executorEnv." + variable, value));
-            var config = work.resolve("job.conf");
-            try (var output = Files.newOutputStream(config)) {
-                settings.store(output, null);
-            }
-            var submit = prepareClient("SparkSubmit", "--deploy-mode", "cluster", "--supervise", "--properties-file", config.toString(), "--class", name, jar.toString());
-            submit.environment().putAll(variables);
-            runProcess(submit);
-        } finally {
-            FileUtils.deleteQuietly(work.toFile());
-        }
+        var variables = buildLaunchVariables(run);
+        var settings = buildConfig(run);
+        settings.merge("spark.jars", jar.toString(), SparkAgent::joinLists);
+        variables.forEach((variable, value) -> settings.put("spark.executorEnv." + variable, value));
+        master.submitDriver(fetchCluster().path("url").asText(), jar.toString(), name, settings, variables);
     }
 
-    /**
-     * Returns the variables with which launch-job.sh prepares the driver and the executors. The master stores them,
-     * and accepts only names that begin with SPARK_.
-     */
+    private SparkMasterClient startClient() {
+        client = client == null ? new SparkMasterClient(defaults) : client;
+        return client;
+    }
+
+    /** Returns the variables with which launch-job.sh prepares the driver and the executors. The master stores them. */
     private Map<String, String> buildLaunchVariables(JobRun run) throws IOException {
         var topLevel = new TreeSet<String>();
         listArchive(run).forEach(path -> topLevel.add(path.split("/")[0]));
@@ -210,7 +208,7 @@ public final class SparkAgent extends JobAgent {
                 if (progress.path("awaits_watermark").asBoolean()) {
                     status.detail += "; a window gives its result once a message is later than its end, by the delay of withWatermark()";
                 }
-                detectStall(progress, status);
+                detectStall(run, progress, status);
             }
         } else if (reported[0].matches("finished|failed")) {
             status.state = reported[0];
@@ -236,8 +234,8 @@ public final class SparkAgent extends JobAgent {
         status.lag = figure.apply("lag");
     }
 
-    private static void detectStall(JsonNode progress, Status status) {
-        if (System.currentTimeMillis() - progress.path("time").asLong() > MAX_SILENCE_MS) {
+    private void detectStall(JobRun run, JsonNode progress, Status status) throws IOException {
+        if (System.currentTimeMillis() - storage.files.getFileStatus(run.locateRunFile("progress")).getModificationTime() > MAX_SILENCE_MS) {
             status.state = "stalled";
             status.detail = "its " + status.detail + " has not reported for minutes";
             status.lag = null;
@@ -262,23 +260,25 @@ public final class SparkAgent extends JobAgent {
     @Override
     void cancelRun(JobRun run) throws Exception {
         storage.writeText(run.locateRunFile("stopped"), "");
-        long deadline = System.currentTimeMillis() + STOP_WITHIN_MS;
-        while (System.currentTimeMillis() < deadline && hasRunningDriver(run)) {
-            Thread.sleep(100);
+        waitWhileDriverIs(run, "RUNNING");
+        var cluster = fetchCluster();
+        for (var driver : findDrivers(cluster.path("activedrivers"), run)) {
+            startClient().killDriver(cluster.path("url").asText(), driver.path("id").asText());
         }
-        for (var driver : findDrivers(fetchCluster().path("activedrivers"), run)) {
-            // The kill fails if the driver has just ended, so only the next status counts.
-            prepareClient("Client", "kill", defaults.getProperty("spark.master"), driver.path("id").asText())
-                .redirectErrorStream(true).redirectOutput(ProcessBuilder.Redirect.INHERIT).start().waitFor();
-        }
+        waitWhileDriverIs(run, ".*");
         var status = fetchStatus(run);
         if (status.state.equals("stopped") && !status.error.isEmpty()) {
             discardFailedFirstBatches(run);
         }
     }
 
-    private boolean hasRunningDriver(JobRun run) {
-        return findDrivers(fetchCluster().path("activedrivers"), run).stream().anyMatch(driver -> driver.path("state").asText().equals("RUNNING"));
+    /** Waits, for a limited time, while the state of an active driver of the run matches this pattern. */
+    private void waitWhileDriverIs(JobRun run, String states) throws InterruptedException {
+        long deadline = System.currentTimeMillis() + STOP_WITHIN_MS;
+        while (System.currentTimeMillis() < deadline
+            && findDrivers(fetchCluster().path("activedrivers"), run).stream().anyMatch(driver -> driver.path("state").asText().matches(states))) {
+            Thread.sleep(100);
+        }
     }
 
     /** Deletes each query's first batch that the run has planned, if it is incomplete: it may not fit another version. */
@@ -376,25 +376,5 @@ public final class SparkAgent extends JobAgent {
     /** Returns the name of the main class by which the master's lists show the drivers of a run. */
     private static String nameDriverClass(JobRun run) {
         return run.job.replace('-', '_') + "_" + run.id;
-    }
-
-    /** Prepares a process for a client of Spark, without the variables of this host, which a driver would inherit. */
-    private static ProcessBuilder prepareClient(String className, String... arguments) {
-        var client = new ProcessBuilder(System.getProperty("java.home") + "/bin/java", "@" + JobValues.TOOLS + "/jvm.options", "-Xmx128m",
-            "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), "org.apache.spark.deploy." + className);
-        client.command().addAll(List.of(arguments));
-        client.environment().clear();
-        client.environment().put("LC_ALL", "C.UTF-8");
-        return client;
-    }
-
-    /** Runs a process to its end; throws with its output if it fails. */
-    private static void runProcess(ProcessBuilder builder) throws Exception {
-        var process = builder.redirectErrorStream(true).start();
-        process.getOutputStream().close();
-        var output = new String(process.getInputStream().readAllBytes(), UTF_8);
-        if (process.waitFor() != 0) {
-            throw new Refusal(output);
-        }
     }
 }

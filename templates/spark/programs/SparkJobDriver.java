@@ -17,9 +17,9 @@ import org.apache.spark.sql.SparkSession;
  * The driver of a job, which a worker supervises: runs the user's jar, SQL or Python, and reports its state.
  *
  * <p>It does so by files in the folder of the run. `state` has the state and then the error, `progress` the figures, `failures`
- * the present loop of restarts, and `log` the last output. `owner` names the latest driver, and `stopped` exists once sdtd has
- * stopped the run. A driver that is cut off from its master is replaced but goes on running, so each driver ends as soon as
- * it is not the owner, or the run is stopped.
+ * the present loop of restarts, and `log` the last output. The modification time of `progress` is the driver's heartbeat.
+ * `owner` names the latest driver, and `stopped` exists once sdtd has stopped the run. A driver that is cut off from its master
+ * is replaced but goes on running, so each driver ends as soon as it is not the owner, or the run is stopped.
  */
 public class SparkJobDriver {
     private static final long POLL_INTERVAL_MS = 500;
@@ -187,10 +187,14 @@ public class SparkJobDriver {
             try {
                 if (hasComeUp || now - measuredMs > REPORT_INTERVAL_MS) {
                     measuredMs = now;
-                    var progress = SparkProgress.measure();
-                    if (!progress.toString().equals(written) || now - writtenMs > HEARTBEAT_INTERVAL_MS) {
-                        writeRunFile("progress", progress.deepCopy().put("time", now).toString());
-                        written = progress.toString();
+                    var progress = SparkProgress.measure().toString();
+                    if (!progress.equals(written)) {
+                        writeRunFile("progress", progress);
+                        written = progress;
+                        writtenMs = now;
+                    } else if (now - writtenMs > HEARTBEAT_INTERVAL_MS) {
+                        // A new file would be synced on each DataNode.
+                        storage.files.setTimes(run.locateRunFile("progress"), now, -1);
                         writtenMs = now;
                     }
                 }
@@ -248,7 +252,7 @@ public class SparkJobDriver {
             // This throws if a signal is ending the process: then the program did not end by itself.
             Runtime.getRuntime().addShutdownHook(new Thread());
             writeRunFile("log", output.awaitRecentText());
-            writeRunFile("progress", SparkProgress.countRecords().put("time", System.currentTimeMillis()).toString());
+            writeRunFile("progress", SparkProgress.countRecords().toString());
             writeRunFile("failures", failures.toString());
             writeRunFile("state", state);
         } catch (IOException unreachable) {

@@ -65,6 +65,11 @@ pub fn looking_starts_no_java_program() {
     DashboardProcess::start(&mut cli.sdtd(&["dashboard"]), &host).wait_for_text("/", "ticks");
     assert_eq!(java_starts(), "", "sdtd dashboard");
 
+    // An edit starts the agent and the job's own processes, but no client of Spark.
+    run("echo ' # edited' >>ticks.py; sdtd deploy --yes");
+    assert!(java_starts().contains("DriverWrapper") && !java_starts().contains("SparkSubmit"));
+    run(": >java-starts");
+
     // Without the token, the reporter shows states but no records.
     let mut reporter = TcpStream::connect((host.as_str(), 7079)).unwrap();
     let request = b"{\"do\":\"read\",\"job\":\"ticks\"}\n";
