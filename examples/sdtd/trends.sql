@@ -2,6 +2,8 @@
 
 -- The count of a minute is forgotten an hour after its last tweet. HBase keeps it.
 SET 'table.exec.state.ttl' = '1 h';
+-- HBase gets the counts at each checkpoint.
+SET 'execution.checkpointing.interval' = '10 s';
 
 CREATE TABLE tweets (created_at STRING, text STRING, arrival AS PROCTIME()) WITH (
   'connector' = 'kafka', 'topic' = 'tweets', 'properties.bootstrap.servers' = '${kafka.bootstrap}',

@@ -1,5 +1,8 @@
 -- Every ten seconds, for each city: how full its bike stations are, and how warm it is.
 
+-- Results that are written exactly once become visible at a checkpoint.
+SET 'execution.checkpointing.interval' = '10 s';
+
 CREATE TABLE stations (
   contract_name STRING,
   bike_stands INT,

@@ -36,6 +36,7 @@ pub fn incompatible_state_is_refused_and_job_state_is_reported() {
             ("missing", a_missing_topic_is_named),
             ("idle", a_window_behind_an_idle_partition_says_why),
             ("shell", the_client_has_jars_references_and_errors),
+            ("rare", a_deploy_does_not_wait_for_the_checkpoint_interval),
             ("large", state_above_5_mb_is_checkpointed),
             ("database", a_job_writes_to_postgresql_and_stalls_with_it),
         ],
@@ -192,11 +193,23 @@ fn the_client_has_jars_references_and_errors(bench: &Workbench<'_>) {
     }
 }
 
+fn a_deploy_does_not_wait_for_the_checkpoint_interval(bench: &Workbench<'_>) {
+    write_sql(
+        bench,
+        "SET 'execution.checkpointing.interval' = '100 h';\nINSERT INTO b SELECT v FROM a;",
+    );
+    bench.deploy().assert_success();
+    bench.wait_for_row(10, |row| row["detail"] == "1 checkpoint");
+}
+
 fn state_above_5_mb_is_checkpointed(bench: &Workbench<'_>) {
     let first_of_each = "SELECT v, ROW_NUMBER() OVER (PARTITION BY v ORDER BY t) AS n FROM a";
     write_sql(
         bench,
-        &format!("INSERT INTO b SELECT v FROM ({first_of_each}) WHERE n = 1;"),
+        &format!(
+            "SET 'execution.checkpointing.interval' = '5 s';\n\
+             INSERT INTO b SELECT v FROM ({first_of_each}) WHERE n = 1;"
+        ),
     );
     bench.deploy().assert_success();
     bench
