@@ -43,15 +43,17 @@ class Sdtd:
             (home / "cache").symlink_to(cache)
         self.inventory = self.write("inventory.yaml")
 
-    def write(self, name, hosts=HOSTS, services=services(), config=None, ssh=""):
-        lines = "\n".join(f"  {h}: {{ address: {address(h)}, memory: 1G }}" for h in hosts)
+    def write(self, name, hosts=HOSTS, services=services(), config=None, ssh="", memory="1G"):
+        lines = "\n".join(f"  {h}: {{ address: {address(h)}, memory: {memory} }}" for h in hosts)
         path = self.home / name
         path.write_text(f"cluster: bench\nssh: {{ config: {config or LAB / 'ssh_config'}{ssh} }}\nhosts:\n{lines}\n{services}")
         return path
 
+    def environment(self):
+        return {**os.environ, "SDTD_HOME": str(self.home)}
+
     def __call__(self, *words, keep=False):
-        env = {**os.environ, "SDTD_HOME": str(self.home)}
-        return Seen(self.group, [self.binary, *words], env=env, keep=keep)
+        return Seen(self.group, [self.binary, *words], env=self.environment(), cwd=self.home, keep=keep)
 
     def deploy(self, inventory=None, keep=False):
         return self("deploy", inventory or self.inventory, "--yes", "--json", keep=keep)

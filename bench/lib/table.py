@@ -10,7 +10,7 @@ def median(values):
 
 
 def spread(values, unit="s", digits=2):
-    return f"{median(values):.{digits}f} {unit} ({min(values):.{digits}f} to {max(values):.{digits}f})"
+    return f"{median(values):.{digits}f}{unit and ' ' + unit} ({min(values):.{digits}f} to {max(values):.{digits}f})"
 
 
 class Table:
@@ -36,11 +36,11 @@ class Table:
         ratio, span = self.compare(theirs, ours)
         self.add(what, f"**{ratio:.1f}x**{span}: {spread(ours)}, {spread(theirs)}", f"at least {least:g}x" if least else "", ratio >= least)
 
-    def ratio(self, what, ours, theirs, most=math.inf):
+    def ratio(self, what, ours, theirs, most=math.inf, unit="s"):
         """Adds the ratio of sdtd's time to a lower bound."""
         ratio, span = self.compare(ours, theirs)
         goal = "" if math.isinf(most) else f"at most {most:g}"
-        self.add(what, f"**{ratio:.2f}**{span}: {spread(ours)}, {spread(theirs)}", goal, ratio <= most)
+        self.add(what, f"**{ratio:.2f}**{span}: {spread(ours, unit)}, {spread(theirs, unit)}", goal, ratio <= most)
 
     def part(self, what, ours, theirs, most):
         """Adds sdtd's figure as a fraction 1/N of another tool's."""
