@@ -20,6 +20,7 @@ import scala.reflect.ClassTag$;
  * it passes on its environment and then exits; it also sleeps for five seconds. The messages are internal to Spark, so a
  * version that changes them fails to compile.
  */
+@SuppressWarnings("deprecation") // Scala 2.12 lacks the successor of JavaConverters.
 final class SparkMasterClient {
     private final CompletableFuture<RpcEnv> rpc;
 

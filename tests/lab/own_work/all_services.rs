@@ -208,13 +208,9 @@ fn check_notebook(cli: &Cli) {
         assert!(notebook.contains(result), "{result}: {notebook}");
     }
 
-    wait_for("an idle notebook without cores", 240, || {
-        let script = "sdtd shell pi2 -- python3 -c 'import urllib.request as r; print(r.urlopen(\"http://localhost:7080/json/\").read())'";
-        let state = run(cli, script).stdout;
-        assert!(state.contains(r#""name" : "notebook""#), "{state}");
-        let is_free = state.contains(r#""coresused" : 0"#);
-        is_free.then_some(()).ok_or(state)
-    });
+    // The first notebook computes on its own host, and leaves the workers to the jobs.
+    let script = "sdtd shell pi2 -- python3 -c 'import urllib.request as r; print(r.urlopen(\"http://localhost:7080/json/\").read())'";
+    run(cli, script).assert_contains(&[r#""activeapps" : [ ]"#]);
     drop(browser);
     connect.interrupt();
     connect.wait(3600).assert_success();
