@@ -29,8 +29,6 @@ public final class FlinkAgent extends JobAgent {
     private static final int MAX_SAVEPOINTS = 10;
     /** How long a job with input may read nothing before it counts as stalled. Flink's rates cover a minute. */
     private static final long STALLED_AFTER_MS = 70_000;
-    /** How long its tasks must have run before a job gets an early checkpoint: a job that crashes at once must get none. */
-    private static final long EARLY_CHECKPOINT_AFTER_MS = 5_000;
     /** The setting `metrics.fetcher.update-interval`: the JobManager fetches metrics at most this often. */
     private static final long METRICS_INTERVAL_MS = 1000;
     /** How long the TaskManagers get to send their metrics. */
@@ -209,9 +207,6 @@ public final class FlinkAgent extends JobAgent {
             return status;
         }
 
-        if (hasTasks && checkpoints.at("/counts/in_progress").asInt() == 0) {
-            triggerEarlyCheckpoint(run, job);
-        }
         status.state = failures.isEmpty() ? "starting" : "restarting";
         status.detail = hasTasks ? "waiting for a checkpoint" : "waiting for its tasks; free slots: " + fetchJson("/overview").path("slots-available");
         if (!failures.isEmpty()) {
@@ -224,21 +219,6 @@ public final class FlinkAgent extends JobAgent {
             status.detail = "failure " + failures.size() + " since its last checkpoint; " + status.detail;
         }
         return status;
-    }
-
-    /** Asks for the checkpoint by which a job counts as running, so that nobody waits for the job's interval. */
-    private void triggerEarlyCheckpoint(JobRun run, JsonNode job) throws IOException {
-        for (var vertex : job.path("vertices")) {
-            var state = vertex.path("status").asText();
-            if (!state.equals("FINISHED") && !(state.equals("RUNNING") && vertex.path("duration").asLong() > EARLY_CHECKPOINT_AFTER_MS)) {
-                return;
-            }
-        }
-        try {
-            postJson("/jobs/" + run.id + "/checkpoints", Map.of());
-        } catch (Refusal jobHasChanged) {
-            // The next status shows its state.
-        }
     }
 
     /** Returns the root cause of the last failed checkpoint. Flink has it only in the JobManager's log. */
