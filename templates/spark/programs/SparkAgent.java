@@ -29,6 +29,8 @@ public final class SparkAgent extends JobAgent {
     private static final int TEST_HEAP_MB = 480;
 
     private final Properties defaults = new Properties();
+    /** The masters' HTTP addresses. The last leader comes first, since a frozen master costs each request its timeout. */
+    private final List<String> masters = new ArrayList<>(List.of(listServers()));
     private SparkMasterClient client;
 
     SparkAgent() throws IOException {
@@ -216,9 +218,14 @@ public final class SparkAgent extends JobAgent {
         } else if (storage.files.exists(run.locateRunFile("stopped"))) {
             status.state = "stopped";
         } else if (!ended.isEmpty()) {
-            var state = ended.get(ended.size() - 1).path("state").asText();
+            var driver = ended.get(ended.size() - 1);
+            var state = driver.path("state").asText();
             status.state = Map.of("FINISHED", "finished", "KILLED", "stopped").getOrDefault(state, "failed");
             status.detail = "the master reports its driver as " + state;
+            // Such a driver has no log. Only an agent that changes jobs has a client, which takes seconds to start.
+            if (state.equals("ERROR") && client != null) {
+                status.error = summarizeError(client.fetchLaunchFailure(cluster.path("url").asText(), driver.path("id").asText()));
+            }
         } else if (!reported[0].isEmpty()) {
             status.state = "failed";
             status.detail = "the master no longer knows its driver";
@@ -337,10 +344,11 @@ public final class SparkAgent extends JobAgent {
 
     /** Returns the leading master's list of workers, drivers and applications; throws if no master leads. */
     private JsonNode fetchCluster() {
-        for (var address : listServers()) {
+        for (var address : masters) {
             try {
                 var cluster = JSON.readTree(openRequest("GET", "http://" + address + "/json/", 10).getInputStream());
                 if (cluster.path("status").asText().equals("ALIVE")) {
+                    Collections.swap(masters, 0, masters.indexOf(address));
                     return cluster;
                 }
             } catch (IOException unreachable) {

@@ -68,6 +68,12 @@ final class SparkMasterClient {
         sendRequest(masterUrl, new DeployMessages.RequestKillDriver(driverId));
     }
 
+    /** Returns why a worker could not launch a driver; an empty text if the master knows no cause. */
+    String fetchLaunchFailure(String masterUrl, String driverId) throws IOException {
+        var response = (DeployMessages.DriverStatusResponse) sendRequest(masterUrl, new DeployMessages.RequestDriverStatus(driverId));
+        return response.exception().isDefined() ? "its worker could not start it: " + response.exception().get() : "";
+    }
+
     private Object sendRequest(String masterUrl, Object request) throws IOException {
         var environment = rpc.join();
         try {

@@ -235,6 +235,7 @@ pub fn job_state_is_reported_accurately() {
             ("missing", a_missing_topic_is_named),
             ("window", a_window_without_results_says_why),
             ("noisy", the_log_of_a_driver_has_a_limit),
+            ("unlaunched", a_driver_that_cannot_be_launched_says_why),
         ],
     );
 }
@@ -246,6 +247,18 @@ fn a_stream_that_swallows_its_error_is_not_finished(bench: &Workbench<'_>) {
     let texts = ["its stream has not finished", "valeu"];
     bench.deploy().assert_code(1).assert_contains(&texts);
     bench.run("sdtd status").assert_code(4);
+}
+
+fn a_driver_that_cannot_be_launched_says_why(bench: &Workbench<'_>) {
+    write_program(bench, "write(read('a'), 'b').start()");
+    let work = bench.host_path("var/lib/spark/work");
+    std::fs::rename(&work, work.with_extension("moved")).unwrap();
+    std::fs::write(&work, "").unwrap();
+    let texts = [
+        "its worker could not start it",
+        "Failed to create directory",
+    ];
+    bench.deploy().assert_code(1).assert_contains(&texts);
 }
 
 fn an_available_now_stream_finishes(bench: &Workbench<'_>) {
