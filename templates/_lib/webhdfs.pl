@@ -27,7 +27,8 @@ for my $address (split ' ', $addresses) {
         print "$body\n";
         exit 0;
     }
-    $cause = $body =~ /"message":"(.*)"/ ? $1 : "$address: status $status" unless $body =~ /StandbyException/;
+    next if $body =~ /StandbyException|in startup mode/;
+    $cause = $body =~ /"message":"(.*)"/ ? $1 : "$address: status $status";
 }
 print "$cause\n";
 exit 1;

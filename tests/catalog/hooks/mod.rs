@@ -10,6 +10,7 @@ mod kafka_migration;
 mod kafka_security;
 mod names;
 mod short_hooks;
+mod webhdfs;
 
 use std::path::PathBuf;
 
