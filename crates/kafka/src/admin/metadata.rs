@@ -13,6 +13,8 @@ use tracing::debug;
 
 use sdtd_model::syntax::is_topic_name;
 
+use crate::wire::BrokerError;
+
 /// The maximum length of a cluster's ID. Kafka generates 22 characters.
 const MAX_CLUSTER_ID_BYTES: usize = 64;
 /// The maximum length of a DNS name (RFC 1035), which also limits the name of a rack.
@@ -78,6 +80,18 @@ impl ClusterMetadata {
     /// Returns the registered broker with this ID; `None` if there is none.
     pub fn broker(&self, id: i32) -> Option<&BrokerMetadata> {
         self.brokers.iter().find(|b| b.id == id)
+    }
+
+    /// Returns the topics, of which there may be none.
+    ///
+    /// # Errors
+    /// [`BrokerError::Starting`] if no broker is listed: with ZooKeeper, a broker responds with
+    /// empty metadata until the controller has sent its first update.
+    pub(crate) fn known_topics(&self) -> Result<&[TopicMetadata], BrokerError> {
+        if self.brokers.is_empty() {
+            return Err(BrokerError::Starting);
+        }
+        Ok(&self.topics)
     }
 
     /// Returns the topic with this name; `None` if it is not in the metadata.

@@ -100,7 +100,8 @@ fn broker_address(instance: &InstanceView) -> Option<BrokerAddress> {
 impl MessageClient for MessagingClient {
     async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem> {
         let metadata = self.fetch_metadata(None).await?;
-        Ok(metadata.topics.iter().map(topic_without_settings).collect())
+        let topics = metadata.known_topics()?;
+        Ok(topics.iter().map(topic_without_settings).collect())
     }
 
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {

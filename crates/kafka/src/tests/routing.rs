@@ -92,6 +92,19 @@ async fn every_bootstrap_broker_is_tried() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn empty_metadata_of_a_starting_broker_is_no_list_of_topics() {
+    let fake = Fake::new(|received| {
+        Some(match received.key {
+            ApiKey::ApiVersions => versions(received, false),
+            _ => received.response(&MetadataResponse::default()),
+        })
+    });
+    let (client, _) = client(fake, &[1]);
+    let listed = crate::topics::list::list_topics(&client).await;
+    assert!(matches!(listed, Err(BrokerError::Starting)), "{listed:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn error_names_every_unreachable_broker() {
     let mut fake = Fake::new(|_| None);
     fake.down = vec![7];

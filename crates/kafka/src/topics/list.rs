@@ -14,8 +14,8 @@ pub const PROBE_PREFIX: &str = "__sdtd_probe_";
 /// Fetches all existing topics, with the settings set on them and their partitions.
 pub async fn list_topics(client: &KafkaClient) -> Result<Vec<TopicInfo>> {
     let metadata = client.fetch_metadata().await?;
-    let resources: Vec<ConfigResource> = metadata
-        .topics
+    let topics = metadata.known_topics()?;
+    let resources: Vec<ConfigResource> = topics
         .iter()
         .map(|t| ConfigResource::Topic(t.name.clone()))
         .collect();
@@ -25,8 +25,7 @@ pub async fn list_topics(client: &KafkaClient) -> Result<Vec<TopicInfo>> {
         client.describe_configs(&resources, &[]).await?
     };
 
-    Ok(metadata
-        .topics
+    Ok(topics
         .iter()
         .map(|topic| build_topic_info(topic, &configs))
         .collect())

@@ -85,6 +85,11 @@ pub enum BrokerError {
         "the brokers report replicas that are being moved, but the controller does not move them"
     )]
     Unsettled,
+    /// The broker that responded has no metadata yet.
+    #[error(
+        "the broker that answered is still starting, and knows no topics yet; try again in a moment"
+    )]
+    Starting,
     /// The cluster does not list this broker.
     #[error("broker {0} is not registered in the cluster")]
     UnknownBroker(i32),
@@ -128,6 +133,7 @@ impl BrokerError {
             | Self::Io { .. }
             | Self::Timeout { .. }
             | Self::NoBroker(_)
+            | Self::Starting
             | Self::UnknownBroker(_) => ErrorCode::ServiceUnreachable,
             Self::NotYet { .. } => ErrorCode::ServiceTooSlow,
             Self::Malformed { .. } | Self::Encode { .. } | Self::Unsupported { .. } => {
@@ -161,7 +167,9 @@ impl BrokerError {
     /// temporary refusals.
     pub fn is_retriable(&self) -> bool {
         match self {
-            Self::UnknownBroker(_) | Self::NoController(_) | Self::NoLeader => true,
+            Self::Starting | Self::UnknownBroker(_) | Self::NoController(_) | Self::NoLeader => {
+                true
+            }
             Self::Refused(all) => all.iter().all(|r| r.code.is_retriable()),
             other => other.is_transport_error(),
         }
