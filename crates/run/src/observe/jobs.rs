@@ -78,8 +78,12 @@ async fn query_agent<T>(
     let answer =
         async { query(&mut HookAgent::start_read_only(&prober, engine, hook).await?).await };
     let answer = tokio::time::timeout(QUERY_TIMEOUT * session.config.patience, answer).await;
-    answer.unwrap_or_else(|_| {
+    let answer = answer.unwrap_or_else(|_| {
         let cause = format!("{engine} or its storage does not answer");
         Err(Problem::new(ErrorCode::JobAgentLost, cause))
+    });
+    answer.map_err(|problem| match problem.code {
+        ErrorCode::UnknownJob => problem,
+        _ => problem.with_help("`sdtd status` shows what is down"),
     })
 }
