@@ -7,7 +7,6 @@ use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::DashboardProcess;
 
 use super::super::{DestroyOnDrop, address, cluster_index};
-use super::deploy;
 
 const SERVICES: &str = "services:
   kafka: { mode: kraft, combined: true, brokers: 1, heap: 256M }
@@ -48,7 +47,11 @@ pub fn looking_starts_no_java_program() {
         "cluster: tried\nhosts:\n  n1: {{ connection: local, address: {host}, memory: 8G }}\n{SERVICES}"
     ));
     let _cluster = DestroyOnDrop(&cli, inventory);
-    deploy(&cli);
+    let deployed = run_with_timeout(&mut cli.sdtd(&["deploy", "--yes"]), 900).assert_success();
+    // The engines start their jobs side by side.
+    let output = deployed.combined();
+    let (before_first_job_runs, _) = output.split_once("job numbers: running").unwrap();
+    assert!(before_first_job_runs.contains("… job ticks"), "{output}");
     run(NOTE_JAVA_STARTS);
 
     for (command, expected) in [
@@ -77,6 +80,20 @@ pub fn looking_starts_no_java_program() {
     let mut response = String::new();
     reporter.read_to_string(&mut response).unwrap();
     assert!(response.contains("running") && !response.contains("private-argument"));
+
+    // An update of sdtd removes obsolete programs after the restart, which keeps the reporter valid.
+    let program = "local/tried/n1/etc/flink/tools/FlinkOperators.java";
+    run(&format!(
+        "mv {program} moved; sdtd jobs list; mv moved {program}"
+    ));
+    assert_eq!(java_starts(), "");
+
+    // A reporter with an older version of a program is not asked.
+    run(&format!(
+        "echo >>{program}; sdtd jobs list; truncate -s -1 {program}"
+    ));
+    assert!(java_starts().contains("FlinkAgent"), "{}", java_starts());
+    run(": >java-starts");
 
     // Without the reporter, an agent starts and shows the same.
     run("find local -name reporter-token -delete; sdtd jobs list")
