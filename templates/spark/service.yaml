@@ -226,6 +226,8 @@ roles:
       # Drivers and executors inherit these from their worker.
       env:
         MALLOC_ARENA_MAX: "2"
+        # A worker encodes its processes' arguments and variables by its locale, and would turn each `é` into `?`.
+        LC_ALL: C.UTF-8
         JAVA_HOME: "{{ paths.config }}/java"
         JOB_TOOLS: "{{ paths.config }}/tools"
         SPARK_HOME: "{{ paths.home }}"

@@ -47,8 +47,6 @@ final class SparkMasterClient {
         }
         options.addAll(JavaConverters.seqAsJavaList(Utils.splitCommandString(config.get("spark.driver.extraJavaOptions", ""))));
         var environment = new scala.collection.mutable.HashMap<String, String>();
-        // Java 17 takes its default charset from the locale.
-        environment.put("LC_ALL", "C.UTF-8");
         variables.forEach(environment::put);
 
         // The worker replaces these placeholders. Their braces are apart, since sdtd renders this file as a template.

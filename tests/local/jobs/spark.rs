@@ -235,6 +235,7 @@ pub fn job_state_is_reported_accurately() {
             ("missing", a_missing_topic_is_named),
             ("window", a_window_without_results_says_why),
             ("noisy", the_log_of_a_driver_has_a_limit),
+            ("accents", variables_and_settings_keep_their_accents),
             ("unlaunched", a_driver_that_cannot_be_launched_says_why),
         ],
     );
@@ -247,6 +248,17 @@ fn a_stream_that_swallows_its_error_is_not_finished(bench: &Workbench<'_>) {
     let texts = ["its stream has not finished", "valeu"];
     bench.deploy().assert_code(1).assert_contains(&texts);
     bench.run("sdtd status").assert_code(4);
+}
+
+fn variables_and_settings_keep_their_accents(bench: &Workbench<'_>) {
+    let code = r#"assert (os.environ["CITY"], spark.conf.get("spark.city")) == ("Évry", "東京")
+assert spark.range(1).select(F.udf(lambda _: os.environ["CITY"])("id")).first()[0] == "Évry"
+write(read('a'), 'b').start()"#;
+    write_program(bench, code);
+    bench.set_job(&format!(
+        "{JOB_OPTIONS}, env: {{ CITY: Évry }}, config: {{ spark.city: 東京 }}"
+    ));
+    bench.deploy().assert_success();
 }
 
 fn a_driver_that_cannot_be_launched_says_why(bench: &Workbench<'_>) {
