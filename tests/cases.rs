@@ -85,10 +85,17 @@ fn main() -> ExitCode {
         standard.test_threads = Some(1);
     }
 
-    let mut trials = vec![Trial::test("check::programs_are_installed", || {
-        sdtd_testkit::require_default_programs();
-        Ok(())
-    })];
+    // Not in `check::TESTS`: those count as tests on clusters, and two of them run on one thread.
+    let mut trials = vec![
+        Trial::test("check::programs_are_installed", || {
+            sdtd_testkit::require_default_programs();
+            Ok(())
+        }),
+        Trial::test("check::each_service_has_its_row_of_trials", || {
+            lab::trials::table::each_service_has_its_row_of_trials();
+            Ok(())
+        }),
+    ];
     trials.extend(clusters);
     trials.extend(scenario_trials());
     trials.extend(conformance::trials());

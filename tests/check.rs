@@ -1,15 +1,13 @@
-//! Checks of the project itself. Those that are scripts take too long for every change.
+//! Checks that are scripts, and take too long for every change.
 
 use std::process::{Command, Stdio};
 
 use crate::Level;
-use crate::lab::trials::table::each_service_has_its_row_of_trials;
 use crate::support::cli::run_with_timeout;
 use crate::support::golden::project_path;
 use crate::support::harness::skip_unless_root;
 
 pub const TESTS: &[(Level, &str, fn())] = named_tests![
-    Default: each_service_has_its_row_of_trials,
     Long: dependencies,
     Long: fuzz,
     Long: lab_script,
