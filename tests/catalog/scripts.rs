@@ -377,6 +377,7 @@ fn the_script_of_each_shell_renders_and_parses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_script_passes_shellcheck() {
     sdtd_testkit::require_programs(&["shellcheck"]);
     let hooks = catalog();

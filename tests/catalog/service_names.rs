@@ -57,6 +57,7 @@ fn is_exception(path: &Path, line: &str) -> bool {
 #[test]
 fn no_service_is_named_in_the_engine() {
     let names = built_in_service_names();
+    let names: Vec<_> = names.iter().map(|name| normalize(name)).collect();
     let mut found = Vec::new();
     let sources = ["src", "crates"].map(|folder| list_files_recursively(&project_path(folder)));
     for path in sources.into_iter().flatten() {
@@ -75,9 +76,7 @@ fn no_service_is_named_in_the_engine() {
         let text = std::fs::read_to_string(&path).unwrap();
         for (n, line) in text.lines().enumerate() {
             let normalized = normalize(line);
-            let named = names
-                .iter()
-                .find(|name| normalized.contains(&normalize(name)));
+            let named = names.iter().find(|name| normalized.contains(*name));
             if let Some(name) = named.filter(|_| !is_exception(&path, line)) {
                 found.push(format!(
                     "{}:{}: names `{name}`: {}",
@@ -97,7 +96,7 @@ fn no_service_is_named_in_the_engine() {
         found.extend(
             names
                 .iter()
-                .filter(|name| file.contains(&normalize(name)))
+                .filter(|name| file.contains(*name))
                 .map(|name| format!("{}: its name is that of `{name}`", path.display())),
         );
     }

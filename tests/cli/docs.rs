@@ -1,6 +1,6 @@
 //! The documents agree with the program.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -119,6 +119,7 @@ fn command_words(line: &str) -> Vec<&str> {
 
 #[test]
 fn commands_of_the_documents_exist() {
+    let mut help_by_command = BTreeMap::new();
     for document in list_documents().into_iter().chain(["quickstart".into()]) {
         let text = read(&document);
         let lines = if document.contains('.') {
@@ -136,7 +137,9 @@ fn commands_of_the_documents_exist() {
                 words.truncate(1);
             }
             assert!(!words.is_empty(), "{document}: `{line}` has no command");
-            let help = sdtd_stdout(&[&words[..], &["--help"]].concat());
+            let help = help_by_command
+                .entry(words.join(" "))
+                .or_insert_with(|| sdtd_stdout(&[&words[..], &["--help"]].concat()));
             let options = line.split(" #").next().unwrap_or(line).split_whitespace();
             let options = options.take_while(|word| *word != "--");
             for option in options.filter(|w| w.starts_with("--")) {

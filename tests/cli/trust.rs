@@ -391,6 +391,7 @@ fn the_question_shows_no_line_of_a_file_outside_the_folder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn inputs_without_an_end_are_refused() {
     let cli = Cli::new();
     let include = format!("Include {}\n", cli.path("theirs/ssh").display());

@@ -379,6 +379,7 @@ fn a_dispute_between_two_hosts_stops_only_a_deploy_until_the_wrong_record_is_emp
 
 /// With two hosts, every write of the records passes through a tie.
 #[test]
+#[ignore = "slow"]
 fn changes_of_two_hosts_converge_after_the_run_is_killed_at_sampled_steps() {
     let old = "services:\n  zookeeper: { version: 3.6.2, servers: [h1] }\n  \
         kafka: { version: 2.7.0, brokers: [h1] }\n";

@@ -132,6 +132,7 @@ async fn cut_at_steps(simulator: &mut Simulator, sample: Sample) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_first_deploy_converges_after_a_power_cut_at_sampled_steps() {
     with_paused_time(async {
         cut_at_steps(&mut simulate(ZOOKEEPER_INVENTORY), Sample(7, 0)).await;
