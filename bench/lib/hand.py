@@ -12,7 +12,7 @@ FOLDERS = "/var/log/kafka /var/lib/kafka/tmp /var/lib/kafka/broker /var/log/zook
 
 def packages(plan):
     """Returns the packages to upload, by name: the local file, and the plan's step that unpacks it."""
-    found, files = {}, plan["files"]
+    found, files = {}, plan["archives"]
     for wave in plan["plan"]["waves"]:
         for batch in wave["batches"]:
             for step in batch["steps"]:

@@ -64,7 +64,9 @@ class Sdtd:
         return seen
 
     def plan(self):
-        """The plan of a first deploy, from which the other tools take their packages."""
+        """Returns the plan of a first deploy, from which the other tools take their packages. `archives` has the cache's files by SHA-256."""
         saved = self.home / "plan.json"
         self("plan", self.inventory, "--out", saved)
-        return json.loads(saved.read_text())
+        records = (self.home / "cache/packages").glob("*.json")
+        archives = {json.loads(record.read_text())["sha256"]: record.with_suffix("") for record in records}
+        return {**json.loads(saved.read_text()), "archives": archives}
