@@ -25,19 +25,25 @@ fn run_unit_tests(script: &str) {
     run_with_timeout(bash.stdin(Stdio::null()), 1800).assert_success();
 }
 
-const MAVEN: &str = "mvn --file templates --batch-mode --quiet --fail-at-end -Dstyle.color=never";
+fn run_maven_tests(arguments: &str) {
+    sdtd_testkit::require_programs(&["mvn"]);
+    // These JVMs live for seconds: the optimizing compiler would only take the other tests' cores.
+    let jvm_options = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC";
+    run_unit_tests(&format!(
+        "MAVEN_OPTS=\"${{MAVEN_OPTS:-}} {jvm_options}\" mvn '-DargLine={jvm_options}' --file templates \
+        --batch-mode --quiet --fail-at-end -Dstyle.color=never {arguments} test"
+    ));
+}
 
 #[test]
 fn the_java_passes_its_unit_tests_with_the_newest_versions() {
-    sdtd_testkit::require_programs(&["mvn"]);
-    run_unit_tests(&format!("{MAVEN} test"));
+    run_maven_tests("");
 }
 
 #[test]
 #[ignore = "downloads a second version of each service"]
 fn the_java_passes_its_unit_tests_with_the_oldest_versions() {
-    sdtd_testkit::require_programs(&["mvn"]);
-    run_unit_tests(&format!("{MAVEN} --activate-profiles oldest test"));
+    run_maven_tests("--activate-profiles oldest");
 }
 
 fn run_pytest(markers: &str) {
