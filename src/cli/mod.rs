@@ -226,7 +226,6 @@ enum Command {
 }
 
 /// Runs sdtd with the arguments of this process, and returns its exit code.
-#[must_use]
 pub fn main() -> ExitCode {
     // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its
     // caller.

@@ -33,7 +33,7 @@ impl LoginThrottle {
     }
 
     fn key_of(&self, client: IpAddr) -> Option<IpAddr> {
-        Some(client)
-            .filter(|_| self.0.len() < MAX_TRACKED_ADDRESSES || self.0.contains_key(&Some(client)))
+        let has_room = self.0.len() < MAX_TRACKED_ADDRESSES;
+        (has_room || self.0.contains_key(&Some(client))).then_some(client)
     }
 }

@@ -250,6 +250,10 @@ pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Res
 /// Creates an HTTP client that follows no redirects.
 fn create_webhook_client() -> reqwest::Result<reqwest::Client> {
     // This fails only if a provider is installed already, which works as well.
+    #[expect(
+        deprecated,
+        reason = "its successor needs a large C build for each target"
+    )]
     let _ = rustls::crypto::ring::default_provider().install_default();
     // A redirect would drop the body, and might lead to a login page that returns 200.
     let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());

@@ -88,7 +88,7 @@ impl Drop for LedgerCluster {
 fn binary_lines() -> Vec<u8> {
     let lines = (0..100_000_u64).flat_map(|number| {
         let bytes = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
-        bytes.into_iter().filter(|b| *b != b'\n').chain([b'\n'])
+        bytes.into_iter().filter(|b| *b != b'\n').chain(*b"\n")
     });
     lines.collect()
 }

@@ -357,7 +357,7 @@ async fn find_backup(
                 passed_over.push((limited_backup_problem(source, &backup), None));
             }
             Ok(()) => candidates.push(backup),
-            Err(problem) => passed_over.push((problem, Some(backup).filter(|_| !is_limited))),
+            Err(problem) => passed_over.push((problem, (!is_limited).then_some(backup))),
         }
     }
 

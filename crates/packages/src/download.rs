@@ -357,6 +357,10 @@ async fn receive_body(
 
 fn create_client() -> Result<Client, String> {
     // This fails only if a provider is installed already, which works as well.
+    #[expect(
+        deprecated,
+        reason = "its successor needs a large C build for each target"
+    )]
     let _ = rustls::crypto::ring::default_provider().install_default();
     // Add bundled root certificates to the system's, since a minimal Debian has none.
     let authorities = TLS_SERVER_ROOT_CERTS

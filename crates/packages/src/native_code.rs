@@ -104,9 +104,9 @@ fn scan_jar(jar_path: &str, jar: impl Read + Seek) -> io::Result<Vec<NativeFile>
     let mut jar = zip::ZipArchive::new(jar)?;
     let mut files = Vec::new();
     for index in 0..jar.len() {
-        let name = jar.name_for_index(index);
+        let name = jar.name_for_index(index).transpose()?;
         let name = name.filter(|name| name.ends_with(".so") || name.contains(".so."));
-        let Some(name) = name.map(str::to_owned) else {
+        let Some(name) = name.map(String::from) else {
             continue;
         };
         let file = read_native_file(&name, jar.by_index(index)?)?;
@@ -155,7 +155,7 @@ fn parse_elf<Header: FileHeader<Endian = Endianness>>(
         elf::EM_X86_64 => CpuArchitecture::X86_64,
         elf::EM_AARCH64 => CpuArchitecture::Aarch64,
         // Without this flag it is code for the soft-float ABI, or a microcontroller's firmware.
-        elf::EM_ARM if header.e_flags(endian) & elf::EF_ARM_ABI_FLOAT_HARD != 0 => {
+        elf::EM_ARM if header.e_flags(endian).0 & elf::EF_ARM_ABI_FLOAT_HARD != 0 => {
             CpuArchitecture::Armhf
         }
         _ => return Ok(None),

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -80,7 +79,9 @@ impl ClientIdentity {
             &self.trusted_roots()?,
             &[],
             UnixTime::now(),
-            default_provider().signature_verification_algorithms.all,
+            crate::crypto_provider()
+                .signature_verification_algorithms
+                .all,
         )?;
         Ok(())
     }
@@ -98,7 +99,7 @@ impl ClientIdentity {
             self.issued.certificate.as_bytes(),
         )?];
         let key = PrivateKeyDer::from_pem_slice(self.issued.key.as_bytes())?;
-        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        let builder = ClientConfig::builder_with_provider(Arc::new(crate::crypto_provider()));
         Ok(builder
             .with_safe_default_protocol_versions()?
             .with_root_certificates(self.trusted_roots()?)

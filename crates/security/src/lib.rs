@@ -25,3 +25,11 @@ pub use credentials::{ClientIdentity, Credentials, TlsDialer};
 pub use secret_store::{SecretStore, forbid_core_files};
 pub use secrets::ClusterSecrets;
 pub use tunnel_identity::TunnelIdentity;
+
+#[expect(
+    deprecated,
+    reason = "its successor needs a large C build for each target"
+)]
+fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}

@@ -145,7 +145,7 @@ impl Client {
         // The table's description, with the names `lab`, `rows` and `n`, takes 32 bytes. Then each
         // row has the length of its number, and the number.
         let rows = result.get(32..).unwrap_or_default();
-        let numbers = rows.chunks_exact(12).map(|row| {
+        let numbers = rows.as_chunks::<12>().0.iter().map(|row| {
             let number = row[4..].try_into().unwrap();
             u64::from_be_bytes(number)
         });

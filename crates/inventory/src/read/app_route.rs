@@ -116,6 +116,10 @@ fn read_certificate(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option
 fn has_mismatched_key(pem: &str) -> bool {
     let chain = CertificateDer::pem_slice_iter(pem.as_bytes()).flatten();
     PrivateKeyDer::from_pem_slice(pem.as_bytes()).is_ok_and(|key| {
+        #[expect(
+            deprecated,
+            reason = "its successor needs a large C build for each target"
+        )]
         let pair = CertifiedKey::from_der(chain.collect(), key, &ring::default_provider());
         matches!(pair, Err(rustls::Error::InconsistentKeys(_)))
     })

@@ -42,23 +42,42 @@ pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> 
         let (event, span) = next.map_err(|error| syntax_error(text, &error))?;
         let span = SourceSpan::new(span);
         match event {
-            Event::DocumentStart(..) if builder.has_root() => {
-                let finding = Finding::error(ErrorCode::InvalidYaml, span, "a second document begins here")
-                    .with_help("an inventory is one document: remove the `---` and what follows, or use two files");
-                return Err(finding.into());
+            Event::DocumentStart { .. } if builder.has_root() => {
+                let cause = "a second document begins here";
+                let help = "an inventory is one document: remove the `---` and what follows, or use two files";
+                let finding = Finding::error(ErrorCode::InvalidYaml, span, cause);
+                return Err(finding.with_help(help).into());
             }
-            Event::Scalar(value, style, anchor, tag) => {
+            Event::Scalar {
+                value,
+                style,
+                anchor_id,
+                tag,
+                ..
+            } => {
                 let scalar = scalar_value(value.into_owned(), style);
-                builder.add_scalar(scalar, span, anchor, tag.is_some())?;
+                builder.add_scalar(scalar, span, anchor_id, tag.is_some())?;
             }
-            Event::SequenceStart(_, anchor, tag) => {
-                builder.open_collection(YamlValue::Seq(Vec::new()), span, anchor, tag.is_some())?;
+            Event::SequenceStart { anchor_id, tag, .. } => {
+                builder.open_collection(
+                    YamlValue::Seq(Vec::new()),
+                    span,
+                    anchor_id,
+                    tag.is_some(),
+                )?;
             }
-            Event::MappingStart(_, anchor, tag) => {
-                builder.open_collection(YamlValue::Map(Vec::new()), span, anchor, tag.is_some())?;
+            Event::MappingStart { anchor_id, tag, .. } => {
+                builder.open_collection(
+                    YamlValue::Map(Vec::new()),
+                    span,
+                    anchor_id,
+                    tag.is_some(),
+                )?;
             }
-            Event::SequenceEnd | Event::MappingEnd => builder.close_collection(span)?,
-            Event::Alias(anchor) => builder.add_alias(anchor, span)?,
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
+                builder.close_collection(span)?
+            }
+            Event::Alias { anchor_id, .. } => builder.add_alias(anchor_id, span)?,
             _ => {}
         }
     }
@@ -67,7 +86,7 @@ pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> 
 }
 
 fn scalar_value(text: String, style: ScalarStyle) -> YamlValue {
-    let quoted = style != ScalarStyle::Plain;
+    let quoted = !matches!(style, ScalarStyle::Plain { .. });
     match text.as_str() {
         "" | "~" | "null" | "Null" | "NULL" if !quoted => YamlValue::Null,
         _ => YamlValue::Scalar(YamlScalar {

@@ -107,8 +107,8 @@ fn requirements_for_platform(lock: &str, platform: &HostPlatform) -> Result<Stri
 fn check_script_names(wheel: &Path) -> io::Result<()> {
     let mut wheel = zip::ZipArchive::new(fs::File::open(wheel)?)?;
     for index in 0..wheel.len() {
-        let name = wheel.name_for_index(index).unwrap_or_default();
-        if !name.ends_with("entry_points.txt") {
+        let name = wheel.name_for_index(index).transpose()?;
+        if !name.is_some_and(|name| name.ends_with("entry_points.txt")) {
             continue;
         }
 
