@@ -59,6 +59,11 @@ pub fn has_unit(text: &str) -> bool {
 pub fn parse_size(text: &str, base: SizeBase) -> Result<u64, UnitError> {
     let mut text = text.trim().to_ascii_lowercase();
 
+    // bytesize would read `1.5` as 1 byte, though its unit was surely forgotten.
+    if text.contains('.') && !has_unit(&text) {
+        return Err(UnitError::NotASize);
+    }
+
     // For bytesize, only a unit with an `i` is binary.
     let prefix = text.strip_suffix('b').unwrap_or(&text);
     if base == SizeBase::Binary && prefix.ends_with(['k', 'm', 'g', 't', 'p', 'e']) {
