@@ -36,7 +36,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration><outputDirectory>jars</outputDirectory></configuration>
       </plugin>
     </plugins>

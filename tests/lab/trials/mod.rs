@@ -12,6 +12,7 @@ pub mod table;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -114,14 +115,23 @@ fn trial_path(name: &str) -> PathBuf {
     project_path("tests/lab/trials").join(name)
 }
 
+/// The interpreter that `python3` is in the project's folder, where `.python-version` applies.
+static PYTHON: LazyLock<String> = LazyLock::new(|| {
+    let mut python = Command::new("python3");
+    python.current_dir(project_path(""));
+    python.args(["-c", "import sys; print(sys.executable, end='')"]);
+    run_with_timeout(&mut python, 60).assert_success().stdout
+});
+
 /// Installs the clients' libraries unless they are there, and returns their folder.
 fn install_libraries() -> PathBuf {
     let requirements = trial_path("requirements.txt");
-    let digest = sdtd_model::digest::sha256_hex(&std::fs::read_to_string(&requirements).unwrap());
+    let pins = std::fs::read_to_string(&requirements).unwrap();
+    let digest = sdtd_model::digest::sha256_hex(&format!("{}\n{pins}", *PYTHON));
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("clients-{digest:.12}"));
     if !folder.exists() {
         let staged = folder.with_extension("new");
-        let mut pip = Command::new("python3");
+        let mut pip = Command::new(&*PYTHON);
         pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
         run_with_timeout(pip.arg(&staged).arg("-r").arg(requirements), 600).assert_success();
         std::fs::rename(staged, &folder).unwrap();
@@ -298,7 +308,8 @@ impl<'a> Trial<'a> {
     fn client(&self, action: &str, subject: &Subject, round: u32) -> Command {
         let (program, client) = (trial_path("clients.py"), subject.client);
         let mut command = self.cli.shell(&format!(
-            "exec python3 {program:?} {action} {client} {round}"
+            "exec {:?} {program:?} {action} {client} {round}",
+            *PYTHON
         ));
         if self.stack.name != "lone" {
             command.env("PYTHONPATH", install_libraries());
