@@ -30,8 +30,9 @@ use subjects::{Stall, Subject};
 
 /// The host whose members meet the faults. It has the floating address, and most first leaders.
 const VICTIM: &str = "pi1";
-/// The seconds that services may need after a fault. Many of them start on two cores.
-const RECOVERY_TIMEOUT: u64 = 600;
+/// The seconds that services may need after a fault. The slowest is HDFS, which declares a DataNode
+/// dead after 630 s: twice `dfs.namenode.heartbeat.recheck-interval`, and ten heartbeats.
+const RECOVERY_TIMEOUT: u64 = 720;
 /// How many writes a client must have made before a fault, and again to count as going on.
 const MIN_ACKNOWLEDGED: usize = 2;
 /// For how long `status` must keep showing a stall.
