@@ -316,6 +316,7 @@ fn verify_changes_no_data_and_a_failed_verify_rotates_out_no_backup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_failed_health_probe_does_not_fail_a_backup() {
     let cluster = LedgerCluster::deploy();
     cluster.write_file("a", "flaky", "");

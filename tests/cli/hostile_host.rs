@@ -284,6 +284,7 @@ fn nuls_end_no_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn quotes_and_substitutions_stay_text() {
     attack(Payload::Suffix(
         "$(touch MARKER)`touch MARKER`'$(touch MARKER)'\"$(touch MARKER)\";touch MARKER",

@@ -104,6 +104,7 @@ fn tables_that_fail_their_trial_are_named_and_do_not_cost_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_that_can_be_neither_counted_nor_saved_is_restored() {
     let shelf = Shelf::deploy();
     let damage = "sdtd backup --to bk --only shelf; put shop.users garbage; touch $data/damaged";

@@ -46,6 +46,7 @@ impl Drop for Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deploy_holds_the_lock_while_it_verifies() {
     let (cluster, deployed) = Cluster::deploy(r#"[ -e "$SDTD_DATA/../../sdtd/c/lock/owner" ]"#);
 

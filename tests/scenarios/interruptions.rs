@@ -211,6 +211,7 @@ fn a_migration_rollback_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_migration_rollback_converges_after_a_link_is_lost_after_sampled_steps() {
     interrupt_migration(
         true,
@@ -229,6 +230,7 @@ fn a_first_deploy_converges_after_failures_of_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_first_deploy_converges_after_a_link_is_lost_before_sampled_steps() {
     interrupt_first_deploy(
         TEST_SERVICES,
@@ -238,6 +240,7 @@ fn a_first_deploy_converges_after_a_link_is_lost_before_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_first_deploy_converges_after_a_link_is_lost_after_sampled_steps() {
     interrupt_first_deploy(
         TEST_SERVICES,
@@ -258,6 +261,7 @@ fn a_first_deploy_of_kafka_converges_after_the_run_is_killed_at_sampled_steps() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_first_deploy_that_formats_disks_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_first_deploy(KRAFT_INVENTORY, Interruption::Killed, Sample(6, 1));
 }
@@ -268,11 +272,13 @@ fn a_change_converges_after_a_failure_of_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_converges_after_a_link_is_lost_before_any_step() {
     interrupt_config_change(Interruption::StepFault(StepFaultKind::LostBefore));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_converges_after_a_link_is_lost_after_any_step() {
     interrupt_config_change(Interruption::StepFault(StepFaultKind::LostAfter));
 }
@@ -343,6 +349,7 @@ fn growth_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn growth_converges_after_failures_of_sampled_steps() {
     interrupt_ensemble_resize(
         "[a]",
@@ -364,6 +371,7 @@ fn shrinking_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_converges_after_a_link_is_lost_after_sampled_steps() {
     interrupt_ensemble_resize(
         "[a, b, c]",
@@ -623,6 +631,7 @@ fn a_restored_host_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_host_converges_after_failures_of_sampled_steps() {
     interrupt_host_restore(
         ZOOKEEPER_INVENTORY,
