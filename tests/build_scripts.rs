@@ -41,21 +41,15 @@ fn a_missing_program_is_reported() {
     );
 }
 
-/// Lists four tests, and runs the selected ones as the harness prints them. The file `failing`
-/// names a test that fails.
+/// Lists four tests, and notes each other call.
 const FAKE_TEST_SCRIPT: &str = r#"#!/bin/sh
-case $1 in
-  --list) printf '%s\n' 'default  cli::a' 'default  scenarios::b::c' 'lab      lab::d' 'full     long::lab::e' ;;
-  --full)
-    shift
-    for name; do
-      echo "$name $SDTD_LAB_SLACK" >>../executed
-      if grep -qsx "$name" ../failing; then echo "test $name ... FAILED"; else echo "test $name   ... ok"; fi
-    done ;;
+case $* in
+  *--list) printf '%s\n' 'default  cli::a' 'lab      lab::b' 'full     long::lab::c' 'full     long::lab::d' ;;
+  *) echo "$* $SDTD_LAB_SLACK" >>../executed ;;
 esac"#;
 
 #[test]
-fn release_run_resumes_and_records_the_commit_of_each_result() {
+fn release_run_leaves_out_the_tests_that_have_passed_on_the_present_program() {
     let test = ShellTest::new(&["bash"]);
     let read = |path| std::fs::read_to_string(project_path(path)).unwrap();
     test.write("clone/scripts/release-run", &read("scripts/release-run"));
@@ -67,7 +61,7 @@ fn release_run_resumes_and_records_the_commit_of_each_result() {
         test.write("clone/src/main.rs", subject);
         let git = "git -c user.name=a -c user.email=a@localhost -c commit.gpgsign=false";
         let script = format!(
-            "cd clone; chmod +x test scripts/*; git init -q; git add src
+            "cd clone; chmod +x test scripts/*; git init -q; git add .
             {git} commit -qm {subject}; git rev-parse --short=8 HEAD"
         );
         test.run(&script).stdout.trim().to_owned()
@@ -77,25 +71,18 @@ fn release_run_resumes_and_records_the_commit_of_each_result() {
         let output = test.run(&format!("bash clone/scripts/release-run {arguments}"));
         (output.is_success(), test.read("executed"))
     };
+    let calls = |clusters: &str| format!("--full {clusters} 1\n--full cli::a 1\n--rdkafka \n");
 
     let first = commit("Begin");
-    test.write("failing", "long::lab::e");
-    assert_eq!(run("lab::"), (false, "lab::d 1\nlong::lab::e 1\n".into()));
+    let rows = format!(
+        "lab::b\tpassed\t1\t{first}\nlab::c\tfailed\t1\t{first}\nlab::d\tpassed\t1\t{first}+\n"
+    );
+    test.write("clone/tests/results.tsv", &rows);
+    assert_eq!(run(""), (true, calls("long::lab::c long::lab::d")));
     test.write("clone/src/main.rs", "an uncommitted fix");
     assert_eq!(run(""), (false, String::new()));
 
-    let second = commit("Fix");
-    test.write("failing", "");
-    let rest = "scenarios::b::c 1\nlong::lab::e 1\n";
-    assert_eq!(run(""), (true, rest.into()));
-    let table = test.read("clone/target/release-run.tsv");
-    for (start, commit) in [
-        ("lab::d\tpassed", &first),
-        ("long::lab::e\tfailed", &first),
-        ("long::lab::e\tpassed", &second),
-    ] {
-        let is_row = |row: &str| row.starts_with(start) && row.ends_with(commit.as_str());
-        assert!(table.lines().any(is_row), "{start} in\n{table}");
-    }
-    assert_eq!(run("--again lab::d"), (true, "lab::d 1\n".into()));
+    commit("Fix");
+    assert_eq!(run(""), (true, calls("lab::b long::lab::c long::lab::d")));
+    assert_eq!(run(&first), (true, calls("long::lab::c long::lab::d")));
 }

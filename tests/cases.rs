@@ -2,7 +2,7 @@
 //! tests on real clusters.
 //!
 //! Tests on real clusters (`local::`, `lab::`) take minutes, so all but that of the quick start are
-//! ignored unless asked for. See [`Level`].
+//! ignored unless asked for. See [`runner::Level`].
 
 // The layout of a whole deploy's future nests deeper than the compiler's default limit. Only a
 // build from scratch notices that.
@@ -14,12 +14,8 @@
     reason = "all of it is tests"
 )]
 
-/// Turns a list of `Level: path::to::test` into the level, name and function of each test.
-macro_rules! named_tests {
-    ($($level:ident: $($segment:ident)::+),* $(,)?) => {
-        &[$((Level::$level, concat!($("::", stringify!($segment)),+), $($segment)::+)),*]
-    };
-}
+#[macro_use]
+mod runner;
 
 mod check;
 mod conformance;
@@ -31,22 +27,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use libtest_mimic::{Arguments, Trial};
 
+use runner::results::Recorder;
 use support::golden::{assert_matches_golden, list_files, project_path};
-use support::harness::run_cluster_test;
 use support::simulator::scenario_file;
-
-/// When a test on a cluster runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Level {
-    /// With a plain `cargo test`.
-    Default,
-    /// Runs with `--ignored`, and in CI for every change.
-    Lab,
-    /// With `--ignored` too, but its name begins with `long::`, which CI skips.
-    Long,
-}
 
 /// The arguments of the standard harness. libtest-mimic's own take only one filter.
 #[derive(Parser)]
@@ -71,6 +56,16 @@ impl HarnessArguments {
     }
 }
 
+/// Makes a test of each function. This binary has its own harness, which knows no `#[test]`.
+macro_rules! plain_trials {
+    ($($module:ident $(::$segment:ident)+,)*) => {
+        vec![$(Trial::test(concat!(stringify!($module), $("::", stringify!($segment)),+), || {
+            $module$(::$segment)+();
+            Ok(())
+        })),*]
+    };
+}
+
 fn main() -> ExitCode {
     let arguments = HarnessArguments::parse();
     let mut standard = Arguments {
@@ -78,7 +73,10 @@ fn main() -> ExitCode {
         ..arguments.standard.clone()
     };
 
-    let clusters = cluster_trials();
+    // A plain `cargo test` is a new user's command, and changes no file of the clone.
+    let keeps_results = (standard.ignored || standard.include_ignored) && !standard.list;
+    let recorder = keeps_results.then(Recorder::start).flatten();
+    let clusters = cluster_trials(recorder.map(|recorder| &*Box::leak(Box::new(recorder))));
     let will_run = |trial: &&Trial| arguments.selects(trial) && !standard.is_ignored(trial);
     if clusters.iter().filter(will_run).count() > 1 {
         // There is one lab on a machine, and local clusters would slow each other into timeouts.
@@ -86,15 +84,15 @@ fn main() -> ExitCode {
     }
 
     // Not in `check::TESTS`: those count as tests on clusters, and two of them run on one thread.
-    let mut trials = vec![
-        Trial::test("check::programs_are_installed", || {
-            sdtd_testkit::require_default_programs();
-            Ok(())
-        }),
-        Trial::test("check::each_service_has_its_row_of_trials", || {
-            lab::trials::table::each_service_has_its_row_of_trials();
-            Ok(())
-        }),
+    let mut trials = plain_trials![
+        runner::programs_are_installed,
+        runner::page::each_service_has_its_row_of_trials,
+        runner::affected::a_change_selects_the_tests_that_use_its_files,
+        runner::affected::all_that_tests_name_exists,
+        runner::affected::a_service_that_a_test_does_not_name_is_found,
+        runner::page::only_a_recorded_pass_is_shown_as_one,
+        runner::results::a_failure_keeps_the_commit_of_the_last_pass,
+        runner::results::the_table_and_its_page_list_the_present_tests,
     ];
     trials.extend(clusters);
     trials.extend(scenario_trials());
@@ -106,35 +104,17 @@ fn main() -> ExitCode {
     conclusion.exit_code()
 }
 
-/// Returns the tests that need the machine to themselves, in the order in which they run.
-fn cluster_trials() -> Vec<Trial> {
-    let mut trials = Vec::new();
-    // First: `check::lab_script` needs the lab to be down.
-    for (group, tests) in [("check", check::TESTS), ("local", local::TESTS)] {
-        for &(level, name, test) in tests {
-            // Local hosts save their logs themselves, before they are destroyed.
-            let run = move |name: &str| run_cluster_test(name, test, || ());
-            trials.push(cluster_trial(level, &format!("{group}{name}"), run));
+/// Returns the tests on clusters: all of them, or those that `$SDTD_CHANGED`, a file with a path on
+/// each line, can affect.
+fn cluster_trials(recorder: Option<&'static Recorder>) -> Vec<Trial> {
+    let tests = match std::env::var_os("SDTD_CHANGED") {
+        Some(list) => {
+            let paths = std::fs::read_to_string(list).unwrap();
+            runner::affected::select_tests(&paths.lines().collect::<Vec<_>>())
         }
-    }
-    for &(level, name, test) in lab::TESTS {
-        let run = move |name: &str| support::lab::run_lab_test(name, test);
-        trials.push(cluster_trial(level, &format!("lab{name}"), run));
-    }
-    trials
-}
-
-fn cluster_trial(
-    level: Level,
-    name: &str,
-    run: impl FnOnce(&str) -> Result<Completion, Failed> + Send + 'static,
-) -> Trial {
-    let full_name = match level {
-        Level::Long => format!("long::{name}"),
-        Level::Default | Level::Lab => name.to_owned(),
+        None => runner::list_tests().collect(),
     };
-    let name = name.to_owned();
-    Trial::ignorable_test(full_name, move || run(&name)).with_ignored_flag(level != Level::Default)
+    tests.iter().map(|test| test.to_trial(recorder)).collect()
 }
 
 /// Returns a test for each file in `scenarios/cases/`: its commands must print what the file shows.

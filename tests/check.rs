@@ -2,17 +2,17 @@
 
 use std::process::{Command, Stdio};
 
-use crate::Level;
+use crate::runner::ClusterTest;
 use crate::support::cli::run_with_timeout;
 use crate::support::golden::project_path;
 use crate::support::harness::skip_unless_root;
 
-pub const TESTS: &[(Level, &str, fn())] = named_tests![
-    Long: dependencies,
-    Long: fuzz,
-    Long: lab_script,
-    Long: macos,
-    Long: site,
+pub const TESTS: &[ClusterTest] = cluster_tests!["check", OnThisMachine;
+    Long: dependencies "deny.toml",
+    Long: fuzz "fuzz" within 60,
+    Long: lab_script "lab",
+    Long: macos "",
+    Long: site "scripts/site",
 ];
 
 fn dependencies() {
@@ -40,5 +40,5 @@ fn run_script(script: &str) {
     let mut command = Command::new("sh");
     command.args(["-c", script]).current_dir(project_path(""));
     // The timeout is long because most of the scripts build a tool on their first run.
-    run_with_timeout(command.stdin(Stdio::null()), 2 * 3600).assert_success();
+    run_with_timeout(command.stdin(Stdio::null()), 3600).assert_success();
 }

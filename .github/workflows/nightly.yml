@@ -1,5 +1,4 @@
-# All of `./test --full`, in parts that each end within a job's six hours. The tests take 30 hours on two cores,
-# and the longest takes almost three.
+# All of `./test --full`, in parts that each end within a job's six hours.
 name: nightly
 
 on:

@@ -4,7 +4,7 @@
 use crate::support::cli::{Cli, path_str};
 use crate::support::lab::inventory::{Inventory, TOPIC};
 use crate::support::lab::observer::{Observer, Sample};
-use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab, ZOOKEEPER_HOSTS};
+use crate::support::lab::{HOSTS, Lab, ZOOKEEPER_HOSTS};
 
 /// `queued.max.requests` needs a restart of each broker.
 pub fn brokers_restart_one_at_a_time_and_the_controller_last(lab: &mut Lab) {
@@ -92,7 +92,6 @@ pub fn brokers_restart_one_at_a_time_and_the_controller_last(lab: &mut Lab) {
     }
 
     cli.assert_up_to_date(&inventory);
-    restore_default_cluster(lab, &cli);
 }
 
 /// Checks that all replicas were in sync in the last sample before a broker was stopped.
@@ -129,10 +128,4 @@ fn find_controller_host(cli: &Cli, path: &str) -> String {
         .and_then(|i| i["instance"].as_str())
         .expect("one broker is the controller");
     name.rsplit('@').next().unwrap_or_default().to_owned()
-}
-
-fn restore_default_cluster(lab: &mut Lab, cli: &Cli) {
-    let inventory = cli.write_inventory(&Inventory::new().text());
-    cli.deploy(&inventory).assert_success();
-    lab.mark_intact(DEFAULT_CLUSTER);
 }

@@ -10,6 +10,7 @@ mod examples;
 mod external_clients;
 mod foreign_files;
 mod jobs;
+pub mod list;
 mod load_balancer;
 mod messages;
 mod own_work;
@@ -25,73 +26,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 
-use crate::Level;
 use crate::support::cli::{Cli, path_str, run_with_timeout};
 use crate::support::harness::host_logs_folder;
-
-pub const TESTS: &[(Level, &str, fn())] = named_tests![
-    Default: quickstart::the_cluster_is_deployed_scaled_drilled_and_read_by_kcat,
-    Long: apps::an_app_is_updated_rolled_back_and_removed_while_it_serves,
-    Long: apps::a_static_site_a_single_worker_and_jobs_run,
-    Long: backup::all_stores_are_the_same_after_a_restore_onto_another_host,
-    Long: backup::an_hdfs_backup_restores_the_snapshot_setting_and_reports_a_deleted_file,
-    Long: backup::the_backups_of_all_releases_are_restored,
-    Lab: data_safety::apps::app_data_is_backed_up_and_only_deleted_explicitly,
-    Long: data_safety::connectors::no_element_is_silently_lost_or_changed,
-    Long: data_safety::hadoop::files_and_tables_are_restored_and_corruption_is_reported,
-    Long: data_safety::hadoop::damaged_tables_and_files_are_restored_over,
-    Long: data_safety::hadoop::random_tables_round_trip_to_another_host,
-    Long: data_safety::keyspaces::unusual_keyspaces_are_restored_and_corruption_is_reported,
-    Long: data_safety::keyspaces::keyspaces_are_restored_over_damage_and_table_by_table,
-    Long: data_safety::keyspaces::a_view_over_a_large_row_gets_all_rows,
-    Long: data_safety::keyspaces::losing_a_sole_replica_needs_accept_loss,
-    Long: data_safety::keyspaces::random_keyspaces_round_trip_to_fewer_servers,
-    Long: data_safety::keyspaces::a_gigabyte_is_restored_while_a_client_works,
-    Long: data_safety::databases::unusual_databases_are_restored_and_rejected_settings_are_reported,
-    Long: data_safety::points::databases_are_restored_over_damage_and_one_by_one,
-    Long: data_safety::znodes::nodes_are_restored_over_damage_and_one_by_one,
-    Long: data_safety::topics::unusual_topics_are_restored_and_reported_accurately,
-    Long: data_safety::topics::random_topics_round_trip,
-    Long: deploy::kafka_2_with_zookeeper_is_deployed_used_and_rolled,
-    Long: deploy::kraft_3_is_deployed_used_and_rolled,
-    Long: deploy::combined_kraft_4_is_deployed_used_and_rolled,
-    Long: deploy::a_cluster_is_deployed_changed_stopped_and_destroyed,
-    Long: drill::no_message_is_lost_when_a_kraft_broker_is_killed,
-    Long: drill::no_message_is_lost_when_a_broker_of_kafka_2_is_killed,
-    Long: dynamic_config::dynamic_settings_apply_without_a_restart,
-    Long: dynamic_config::dynamic_settings_apply_without_a_restart_in_other_versions,
-    Long: examples::tp3_example_output_matches_its_readme,
-    Long: examples::one_machine_guide_output_matches_the_docs,
-    Long: examples::the_jobs_of_the_streams_example_produce_their_results,
-    Long: external_clients::a_broker_is_reached_through_a_forwarded_port,
-    Long: foreign_files::other_peoples_files_survive_killed_runs,
-    Lab: own_work::a_shell_and_tunnels_behave_like_local_commands,
-    Lab: jobs::spark_runs_a_job_in_python,
-    Long: jobs::flink::incompatible_state_is_refused_and_job_state_is_reported,
-    Long: jobs::spark::no_edit_loses_repeats_or_misroutes_messages,
-    Long: jobs::spark::job_state_is_reported_accurately,
-    Long: jobs::spark::a_project_has_requirements_secrets_and_jars,
-    Long: jobs::spark_runs_jobs_in_sql_and_from_a_jar,
-    Long: jobs::looking::looking_starts_no_java_program,
-    Long: load_balancer::zeppelin_has_one_active_server_and_fails_over,
-    Long: load_balancer::clients_notice_neither_a_dead_member_nor_a_reload,
-    Long: messages::produce_consume_and_groups_agree_with_other_clients,
-    Long: reassignment::replicas_move_between_brokers,
-    Long: reassignment::replicas_move_between_brokers_of_other_versions,
-    Long: roll::unhealthy_brokers_and_single_replicas_are_rolled_safely,
-    Long: rollback::rollback_restores_packages_and_settings,
-    Long: rollback::a_failed_verification_is_repeated_by_the_next_run,
-    Long: upgrade::earlier_default_versions_are_kept_and_then_upgraded_under_load,
-    Long: upgrade::kraft_is_upgraded_to_the_newest_release_under_load,
-    Long: upgrade::kraft_is_upgraded_through_each_minor_release,
-    Long: upgrade::a_single_namenode_is_upgraded_downgraded_and_finalized,
-    Long: upgrade::hdfs_and_hbase_keep_their_data_through_an_upgrade,
-    Long: upstream_archives::kafka_zookeeper_cassandra_and_zeppelin_start_from_archives,
-    Long: upstream_archives::hdfs_and_hbase_start_from_archives,
-    Long: upstream_archives::flink_runs_a_job_from_archives,
-    Long: upstream_archives::spark_runs_a_python_job_from_archives,
-    Long: upstream_archives::telegraf_starts_from_its_archive,
-];
 
 /// Returns a loopback address that no other run, test, clone or user's cluster has.
 fn address(host: u32, network: u32) -> String {

@@ -16,6 +16,7 @@ use sdtd_testkit::installation_advice;
 
 use super::events::Events;
 use super::harness::{is_switched_on, record_command};
+use super::timeout;
 
 /// The timeout of a command, in seconds. It is generous because the machine may be busy.
 const TIMEOUT: u64 = 600;
@@ -163,6 +164,7 @@ impl RunningCommand {
     #[track_caller]
     pub fn wait_until(&mut self, description: &str, mut condition: impl FnMut() -> bool) {
         while !condition() {
+            timeout::check();
             if self.has_exited() || self.elapsed() > Duration::from_secs(TIMEOUT) {
                 panic!("{}\nthis never happened: {description}", self.finish());
             }
@@ -199,6 +201,7 @@ impl RunningCommand {
     #[track_caller]
     pub fn wait(mut self, seconds: u64) -> CommandOutput {
         while !self.has_exited() {
+            timeout::check();
             if self.elapsed() > Duration::from_secs(seconds) {
                 panic!("{}\nit did not end within {seconds} s", self.finish());
             }

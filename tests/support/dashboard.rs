@@ -167,6 +167,7 @@ pub fn wait_for<T>(what: &str, seconds: u64, mut attempt: impl FnMut() -> Result
                 "not within {seconds} s: {what}; last seen: {seen:.3000}"
             ),
         }
+        super::timeout::check();
         std::thread::sleep(Duration::from_millis(100));
     }
 }

@@ -22,6 +22,7 @@ use super::golden::list_files_recursively;
 
 /// The number of error lines that a failure message shows of each host's log file.
 const SHOWN_ERRORS: usize = 3;
+const TRANSCRIPT_FILE: &str = "commands.txt";
 
 /// The transcript of the running cluster test. Cluster tests run one at a time.
 static RECORDING: Mutex<Option<Recording>> = Mutex::new(None);
@@ -87,6 +88,7 @@ pub fn wait_until(what: &str, seconds: u64, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(seconds);
     while !holds() {
         assert!(Instant::now() < deadline, "not within {seconds} s: {what}");
+        super::timeout::check();
         std::thread::sleep(Duration::from_secs(1));
     }
 }
@@ -110,6 +112,12 @@ pub fn host_logs_folder() -> PathBuf {
     let recording = RECORDING.lock().unwrap();
     let recording = recording.as_ref().expect("a cluster test is running");
     recording.folder.join("hosts")
+}
+
+/// Returns the commands that the running cluster test has run, with their output.
+pub fn read_transcript() -> String {
+    let path = host_logs_folder().with_file_name(TRANSCRIPT_FILE);
+    fs::read_to_string(path).unwrap()
 }
 
 /// Runs a cluster test. If it fails, `on_failure` is called to fill [`host_logs_folder`].
@@ -167,7 +175,7 @@ fn start_recording(name: &str) -> PathBuf {
     }
     fs::create_dir_all(folder.join("hosts")).unwrap();
     *RECORDING.lock().unwrap() = Some(Recording {
-        transcript: File::create(folder.join("commands.txt")).unwrap(),
+        transcript: File::create(folder.join(TRANSCRIPT_FILE)).unwrap(),
         folder: folder.clone(),
         last_sdtd_command: String::new(),
         has_reported: false,

@@ -22,3 +22,4 @@ pub mod rendered;
 pub mod service_cases;
 pub mod simulator;
 pub mod ssh_servers;
+pub mod timeout;

@@ -1,6 +1,7 @@
 //! Kafka, HDFS, HBase and Zeppelin together: deployed despite kills, rolled under load, scaled,
 //! and with hosts replaced or lost. Each test reuses the cluster of the previous one.
 
+pub mod failover;
 pub mod hbase;
 pub mod hdfs;
 pub(super) mod pages;

@@ -27,7 +27,7 @@ fn fetch_page(host: &str, cookie: &str) -> Option<String> {
 }
 
 /// Returns the response to a GET request, or `None` if it fails or times out.
-fn get(endpoint: &str, path: &str, cookie: &str) -> Option<String> {
+pub(super) fn get(endpoint: &str, path: &str, cookie: &str) -> Option<String> {
     let mut stream = TcpStream::connect_timeout(&endpoint.parse().ok()?, PAGE_TIMEOUT).ok()?;
     stream.set_read_timeout(Some(PAGE_TIMEOUT)).ok()?;
     let request = format!("GET {path} HTTP/1.0\r\n{cookie}\r\n");

@@ -80,6 +80,8 @@ macro_rules! stack_trials {
 
 stack_trials!(pipelines: PIPELINES, stores: STORES, jobs: JOBS);
 
+const STACKS: [Stack; 3] = [pipelines::STACK, stores::STACK, jobs::STACK];
+
 /// The quickest trial. The second cut meets the files that the first one has left.
 pub fn influxdb_outlives_power_cuts(lab: &mut Lab) {
     const LONE: Stack = Stack {

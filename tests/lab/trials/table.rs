@@ -1,48 +1,54 @@
-//! The table of the trials in `docs/reference/tested.md`.
+//! The table of the trials in `docs/reference/tested.md`, from their recorded results.
 
-use sdtd_catalog::Catalog;
+use crate::runner::results::{Outcome, Results};
 
-use crate::support::golden::{assert_matches_golden, project_path};
+use super::subjects::Subject;
+use super::{STACKS, Stack};
 
-use super::subjects::{JOBS, PIPELINES, STORES, Subject};
+pub const HEADER: &str = "| service | power cut | damaged member | frozen member | missed deploy | stalled data |\n|---|---|---|---|---|---|\n";
 
-/// The services that can't run in the lab, since no package registry has them whole.
-const NEVER_RUN: [&str; 2] = ["grafana", "zeppelin"];
-const HEADER: &str = "| service | power cut | damaged member | frozen member | missed deploy | stalled data |\n|---|---|---|---|---|---|\n";
+pub fn format_rows(results: &Results) -> String {
+    let mut rows = Vec::new();
+    for stack in &STACKS {
+        let subjects = stack.subjects.iter();
+        rows.extend(subjects.map(|subject| format_row(stack, subject, results)));
+    }
+    rows.sort_by_key(|row| row.replace(" |", "").to_lowercase());
+    rows.concat()
+}
 
-fn format_row(subject: &Subject) -> String {
-    let cell = |reason: Option<&str>| reason.map_or("passes".to_owned(), |why| format!("— {why}"));
-    let without_first = subject
-        .single
-        .map_or(cell(None), |why| format!("is shown; {why}"));
-    let cut = if subject.max_lost > 0 {
+/// The services of a stack meet each fault together, so they share its result.
+fn format_row(stack: &Stack, subject: &Subject, results: &Results) -> String {
+    let cell = |trial: &str, exemption: Option<&str>, pass: &str| {
+        let outcome = results.outcome(&format!("lab::trials::{}::{trial}", stack.name));
+        match (exemption, outcome) {
+            (Some(reason), _) => format!("— {reason}"),
+            (None, Some(Outcome::Passed)) => pass.to_owned(),
+            (None, Some(Outcome::Failed)) => "**fails**".to_owned(),
+            (None, None) => "no result".to_owned(),
+        }
+    };
+    let after_cut = if subject.max_lost > 0 {
         "may lose the last writes, and says so"
     } else {
         "loses nothing"
     };
-    let (damage, stall) = (cell(subject.damage.err()), cell(subject.stall.err()));
-    format!(
-        "| {} | {cut} | {damage} | {without_first} | {without_first} | {stall} |\n",
-        subject.title
-    )
+    let without_first = match subject.single {
+        Some(reason) => &format!("is shown; {reason}"),
+        None => "passes",
+    };
+
+    let cells = [
+        cell("power_cuts", None, after_cut),
+        cell("damaged_member", subject.damage.err(), "passes"),
+        cell("frozen_member", None, without_first),
+        cell("missed_deploy", None, without_first),
+        cell("stalled_data", subject.stall.err(), "passes"),
+    ];
+    format!("| {} | {} |\n", subject.title, cells.join(" | "))
 }
 
-pub fn each_service_has_its_row_of_trials() {
-    let mut subjects = [PIPELINES, STORES, JOBS].concat();
-    for (name, folder) in Catalog::load(&[]).unwrap().iter() {
-        let is_exempt = folder.descriptor.roles.is_empty() || NEVER_RUN.contains(&name.as_str());
-        let has_row = subjects.iter().any(|row| row.service == name.as_str());
-        assert!(
-            is_exempt || has_row,
-            "add {name} to tests/lab/trials/subjects.rs"
-        );
-    }
-
-    subjects.sort_by_key(|subject| subject.title.to_lowercase());
-    let rows: String = subjects.iter().map(format_row).collect();
-    let path = project_path("docs/reference/tested.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = page.split_once(HEADER).expect("the table's header");
-    let (_, after) = rest.split_once("\n\n").unwrap();
-    assert_matches_golden(&path, &format!("{before}{HEADER}{rows}\n{after}"));
+pub fn has_row(service: &str) -> bool {
+    let mut subjects = STACKS.iter().flat_map(|stack| stack.subjects);
+    subjects.any(|row| row.service == service || row.title == service)
 }

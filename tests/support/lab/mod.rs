@@ -60,7 +60,7 @@ pub fn known_hosts() -> PathBuf {
 }
 
 /// Runs a test in the lab. The first test starts the lab.
-pub fn run_lab_test(name: &str, test: fn(&mut Lab)) -> Result<Completion, Failed> {
+pub fn run_lab_test(name: &str, test: impl FnOnce(&mut Lab)) -> Result<Completion, Failed> {
     // A failed test poisons the mutex, and the next one resets the hosts.
     let lock_lab = || LAB.lock().unwrap_or_else(PoisonError::into_inner);
     run_cluster_test(

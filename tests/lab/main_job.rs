@@ -1,0 +1,198 @@
+//! The main job: the README's inventory and commands, with every default, on hosts that have the
+//! names of real boards. kcat writes throughout, and judges each stage.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use serde_json::Value as Json;
+
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
+use crate::support::dashboard::wait_for;
+use crate::support::golden::project_path;
+use crate::support::harness::report_progress;
+use crate::support::lab::inventory::adapt_to_lab;
+use crate::support::lab::{HOSTS, Lab};
+use crate::support::pages::blocks;
+
+use super::custom_service::assert_nothing_left;
+
+/// kcat for the README's topic. It knows only the first three brokers, as a user's program would.
+const KCAT: &str = "kcat -b pi1.local,pi2.local,pi3.local -t velib-stations";
+const PARTITIONS: usize = 10;
+const NEWEST_KAFKA: &str = "4.4.0";
+/// The host that is killed. It has a ZooKeeper server and a broker, and clients try it first.
+const VICTIM: &str = "pi1";
+
+pub fn the_readmes_cluster_is_scaled_migrated_and_upgraded_under_kcat(lab: &mut Lab) {
+    lab.reset_hosts();
+    let paths_before = HOSTS.map(|host| lab.list_all_paths(host));
+    let cli = Cli::on_laptop();
+    let [deploy, status, scale] = copy_from_readme(&cli);
+
+    run_stage(&cli, &deploy).assert_contains(&["deployed and verified"]);
+    assert_replicas_are_spread(&cli, 3);
+    let mut producer = Producer::start(&cli);
+    run_stage(&cli, &status).assert_contains(&["all is well"]);
+
+    run_stage(&cli, &scale);
+    assert_replicas_are_spread(&cli, 5);
+    producer.assert_all_are_stored();
+
+    kill_and_boot_victim(lab, &cli, &mut producer);
+
+    for command in [
+        "sdtd migrate kraft",
+        "sdtd migrate kraft --finalize",
+        &format!("sdtd upgrade kafka {NEWEST_KAFKA}"),
+        "sdtd upgrade kafka --finalize",
+    ] {
+        run_stage(&cli, command);
+        assert_replicas_are_spread(&cli, 5);
+        producer.assert_all_are_stored();
+    }
+    assert_newest_kafka_runs_without_zookeeper(lab);
+    try_run(&cli, "sdtd upgrade kafka 3.9.2").assert_code(6);
+    run_stage(&cli, "sdtd status && sdtd plan --check");
+    producer.finish();
+
+    run_stage(&cli, "sdtd destroy");
+    for (host, before) in HOSTS.iter().zip(paths_before) {
+        assert_nothing_left(host, &before, &lab.list_all_paths(host));
+    }
+}
+
+/// Writes the README's inventory, and returns the commands that follow it.
+fn copy_from_readme(cli: &Cli) -> [String; 3] {
+    let readme = std::fs::read_to_string(project_path("README.md")).unwrap();
+    let (_, inventory) = readme.split_once("```yaml\n").unwrap();
+    let (inventory, rest) = inventory.split_once("```").unwrap();
+    cli.write_inventory(&adapt_to_lab(inventory));
+
+    let commands = &blocks(rest)[0].commands;
+    let commands: Vec<String> = commands.lines().map(str::to_owned).collect();
+    commands.try_into().expect("deploy, status and scale")
+}
+
+/// The README's reader confirms the prompts by hand; here `--yes` does.
+fn try_run(cli: &Cli, script: &str) -> CommandOutput {
+    let script = format!("sdtd() {{ command sdtd \"$@\" --yes; }}\n{script}");
+    run_with_timeout(&mut cli.shell(&script), 900)
+}
+
+#[track_caller]
+fn run_stage(cli: &Cli, command: &str) -> CommandOutput {
+    let output = try_run(cli, command).assert_success();
+    let command = command.split('#').next().unwrap().trim();
+    report_progress(&format!("{command}: {:.0?}", output.took));
+    output
+}
+
+fn kill_and_boot_victim(lab: &mut Lab, cli: &Cli, producer: &mut Producer<'_>) {
+    let began = Instant::now();
+    lab.run(&["kill", VICTIM]);
+    try_run(cli, "sdtd status")
+        .assert_code(4)
+        .assert_contains(&[&format!("{VICTIM} does not answer")]);
+    producer.assert_all_are_stored();
+    report_progress(&format!("writes without {VICTIM}: {:.0?}", began.elapsed()));
+
+    lab.run(&["boot", VICTIM]);
+    wait_for("the cluster heals without a deploy", 180, || {
+        std::thread::sleep(Duration::from_secs(3));
+        let status = try_run(cli, "sdtd status");
+        (status.code == Some(0)).then_some(()).ok_or(status.stdout)
+    });
+    assert_replicas_are_spread(cli, 5);
+}
+
+/// Asserts that each partition has three replicas in sync, and that each broker has some of them.
+#[track_caller]
+fn assert_replicas_are_spread(cli: &Cli, brokers: usize) {
+    wait_for("three replicas in sync, on all brokers", 30, || {
+        let listed = try_run(cli, &format!("{KCAT} -L -J")).stdout;
+        let metadata: Json = serde_json::from_str(&listed).map_err(|_| listed.clone())?;
+        let partitions = metadata["topics"][0]["partitions"].as_array();
+        let partitions = partitions.ok_or_else(|| listed.clone())?;
+
+        let list_ids = |partition: &Json, key: &str| -> BTreeSet<String> {
+            let replicas = partition[key].as_array().into_iter().flatten();
+            replicas.map(|replica| replica["id"].to_string()).collect()
+        };
+        let is_whole = |partition: &Json| {
+            let replicas = list_ids(partition, "replicas");
+            replicas.len() == 3 && replicas == list_ids(partition, "isrs")
+        };
+        let holders = partitions.iter().flat_map(|p| list_ids(p, "replicas"));
+        let is_spread = partitions.len() == PARTITIONS
+            && partitions.iter().all(is_whole)
+            && holders.collect::<BTreeSet<_>>().len() == brokers;
+        is_spread.then_some(()).ok_or(listed)
+    });
+}
+
+fn assert_newest_kafka_runs_without_zookeeper(lab: &Lab) {
+    let version = "grep -ho 'Kafka version: [0-9.]*' /var/log/kafka/kafka-broker.log | tail -n 1";
+    for host in HOSTS {
+        let expected = format!("Kafka version: {NEWEST_KAFKA}\n");
+        assert_eq!(lab.on(host, version), expected, "on {host}");
+        lab.on(host, "! grep ^zookeeper /etc/kafka/server.properties");
+    }
+}
+
+/// kcat, which writes the numbers from 1 on. It fails if a message is not acknowledged in a minute.
+struct Producer<'a> {
+    cli: &'a Cli,
+    process: RunningCommand,
+}
+
+impl<'a> Producer<'a> {
+    fn start(cli: &'a Cli) -> Self {
+        // kcat reads its input in blocks of 1 KiB, so shorter lines would wait for each other.
+        let script = format!(
+            "n=0; while [ ! -e stop ]; do n=$((n + 1)); printf '%s:%1024s\\n' $n ''; echo >>sent; sleep 0.05; done |
+            {KCAT} -P -E -K : -X enable.idempotence=true -X message.timeout.ms=60000"
+        );
+        cli.write("sent", "");
+        let process = RunningCommand::start(&mut cli.shell(&script));
+        Self { cli, process }
+    }
+
+    /// Waits until the topic has each number that was sent so far, and enough new ones to reach
+    /// every partition.
+    #[track_caller]
+    fn assert_all_are_stored(&mut self) {
+        let count = count_sent(self.cli) + 10 * PARTITIONS;
+        wait_for("the topic has each number once", 90, || {
+            assert!(!self.process.has_exited(), "kcat has stopped writing");
+            let stored = read_numbers(self.cli);
+            let gap = (1..=count).find(|n| stored.get(n - 1) != Some(n));
+            gap.map_or(Ok(()), |n| Err(format!("{n} of {count} is out of place")))
+        });
+    }
+
+    fn finish(self) {
+        self.cli.write("stop", "");
+        let timeout = self.process.elapsed().as_secs() + 90;
+        self.process.wait(timeout).assert_success();
+
+        let count = count_sent(self.cli);
+        let is_whole = read_numbers(self.cli).into_iter().eq(1..=count);
+        assert!(is_whole, "the topic does not have 1 to {count} once each");
+        report_progress(&format!("{count} messages, each stored once"));
+    }
+}
+
+fn count_sent(cli: &Cli) -> usize {
+    std::fs::read(cli.path("sent")).unwrap().len()
+}
+
+/// Returns the topic's numbers, sorted. A reader that waits for a dead broker returns fewer.
+fn read_numbers(cli: &Cli) -> Vec<usize> {
+    // A file keeps them out of the transcript.
+    let script = format!("timeout 10 {KCAT} -C -E -e -q -f '%k\\n' >stored");
+    try_run(cli, &script);
+    let stored = std::fs::read_to_string(cli.path("stored")).unwrap();
+    let mut numbers: Vec<usize> = stored.lines().map(|n| n.parse().unwrap()).collect();
+    numbers.sort_unstable();
+    numbers
+}
