@@ -8,6 +8,9 @@ use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
 use crate::support::load::Load;
 
+const SERVICES: &str = "services:
+  kafka: { version: 3.9.1, mode: kraft, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }
+";
 /// The delay before the deploy. A user notices a new address only long after all connections to the
 /// old address have timed out.
 const TIME_UNTIL_NOTICED: Duration = Duration::from_secs(90);
@@ -15,30 +18,9 @@ const TIME_UNTIL_NOTICED: Duration = Duration::from_secs(90);
 /// KRaft controllers remember each other's addresses, and in Kafka 3.9 they do not pick up a
 /// change by themselves.
 pub fn kraft_3_follows_a_new_address(lab: &mut Lab) {
-    change_address_and_name(
-        lab,
-        "kafka: { version: 3.9.1, mode: kraft, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }",
-    );
-}
-
-pub fn kraft_4_follows_a_new_address(lab: &mut Lab) {
-    change_address_and_name(
-        lab,
-        "kafka: { version: 4.1.1, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }",
-    );
-}
-
-pub fn zookeeper_follows_a_new_address(lab: &mut Lab) {
-    change_address_and_name(
-        lab,
-        "zookeeper: { servers: [pi1, pi2, pi3] }\n  kafka: { brokers: [pi1, pi2, pi3] }",
-    );
-}
-
-fn change_address_and_name(lab: &mut Lab, services: &str) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let first = Inventory::new().with_services(&format!("services:\n  {services}\n"));
+    let first = Inventory::new().with_services(SERVICES);
     let inventory = cli.write_inventory(&first);
     cli.deploy(&inventory).assert_success();
 

@@ -8,19 +8,13 @@ use crate::support::lab::{HOSTS, Lab};
 const PSQL: &str = "/opt/postgresql/bin/psql -h /var/lib/sdtd-postgresql/tmp -U postgres -At";
 const HDFS_COMMAND: &str = "HADOOP_USER_NAME=hdfs sh /etc/hdfs/client/run.sh hdfs dfs";
 
-pub fn kraft_3_keeps_its_messages(lab: &mut Lab) {
-    move_kafka(
-        lab,
-        "kafka: { version: 3.9.1, mode: kraft, combined: true, brokers: 3 }",
-    );
-}
-
 pub fn kraft_4_keeps_its_messages(lab: &mut Lab) {
     move_kafka(lab, "kafka: { version: 4.1.1, controllers: 3, brokers: 3 }");
 }
 
-pub fn zookeeper_keeps_its_messages(lab: &mut Lab) {
-    move_kafka(lab, "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }");
+pub fn zookeeper_keeps_its_messages_and_returns_after_a_poweroff(lab: &mut Lab) {
+    let cli = move_kafka(lab, "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }");
+    power_off_and_boot(lab, &cli);
 }
 
 /// The old host names do not resolve in the new network, so the inventory switches to IP addresses.
@@ -48,6 +42,7 @@ pub fn kraft_keeps_its_messages_when_host_names_stop_resolving(lab: &mut Lab) {
 
     cli.assert_up_to_date(&inventory);
     run(&cli, "consume notes --from beginning").assert_contains(&["kept"]);
+    assert_restart_works(&cli);
 }
 
 pub fn hdfs_and_postgresql_keep_their_data(lab: &mut Lab) {
@@ -86,7 +81,7 @@ fn run_on_primary(lab: &Lab, statement: &str) {
     }
 }
 
-fn move_kafka(lab: &mut Lab, services: &str) {
+fn move_kafka(lab: &mut Lab, services: &str) -> Cli {
     let (cli, inventory) = deploy(lab, services);
     let numbers: String = (0..1000).map(|number| format!("{number}\n")).collect();
     cli.write("numbers.txt", &numbers);
@@ -99,9 +94,14 @@ fn move_kafka(lab: &mut Lab, services: &str) {
         run(&cli, "consume numbers --from beginning").stdout,
         numbers
     );
-    // The controllers must find each other again after their own restarts, too.
-    run(&cli, "restart");
-    run(&cli, "verify");
+    assert_restart_works(&cli);
+    cli
+}
+
+/// The controllers must find each other again after their own restarts, too.
+fn assert_restart_works(cli: &Cli) {
+    run(cli, "restart");
+    run(cli, "verify");
 }
 
 fn deploy(lab: &mut Lab, services: &str) -> (Cli, String) {
@@ -136,12 +136,12 @@ fn move_hosts(lab: &mut Lab, cli: &Cli, inventory: &str) {
     cli.assert_up_to_date(&moved);
 }
 
-pub fn a_cluster_that_was_powered_off_returns_by_itself(lab: &mut Lab) {
-    let (cli, _) = deploy(lab, "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }");
-    run(&cli, "topics create notes");
-    run(&cli, "produce notes kept");
+/// The cluster must return by itself.
+fn power_off_and_boot(lab: &mut Lab, cli: &Cli) {
+    run(cli, "topics create notes");
+    run(cli, "produce notes kept");
 
-    run(&cli, "stop --poweroff");
+    run(cli, "stop --poweroff");
     for host in HOSTS {
         wait_for("the host is off", 60, || {
             let output = lab.try_on(host, "true");
@@ -160,6 +160,6 @@ pub fn a_cluster_that_was_powered_off_returns_by_itself(lab: &mut Lab) {
             .then_some(())
             .ok_or(status.combined())
     });
-    run(&cli, "consume notes --from beginning").assert_contains(&["kept"]);
-    run(&cli, "topics create more");
+    run(cli, "consume notes --from beginning").assert_contains(&["kept"]);
+    run(cli, "topics create more");
 }

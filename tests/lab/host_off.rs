@@ -29,6 +29,8 @@ pub fn zookeeper_cluster_is_usable_with_a_host_off_and_replaces_it(lab: &mut Lab
     lose_a_host(
         lab,
         "zookeeper: { servers: [pi1, pi2, pi3] }\n  kafka: { brokers: [pi1, pi2, pi3] }",
+        "grep -qx broker.id=1 /var/lib/kafka/broker/meta.properties && cd /var/lib/zookeeper/server \
+         && grep -qx 1 myid && ! test -e initialize",
     );
 }
 
@@ -36,10 +38,12 @@ pub fn kraft_cluster_is_usable_with_a_host_off_and_replaces_it(lab: &mut Lab) {
     lose_a_host(
         lab,
         "kafka: { version: 4.1.1, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }",
+        "grep -qx node.id=1 /var/lib/kafka/broker/meta.properties",
     );
 }
 
-fn lose_a_host(lab: &mut Lab, services: &str) {
+/// The script `has_ids` must succeed on the host that replaces the first one.
+fn lose_a_host(lab: &mut Lab, services: &str, has_ids: &str) {
     lab.reset_hosts();
     let cli = Cli::new();
     let five = Inventory::new().with_services(&format!("services:\n  {services}\n"));
@@ -70,6 +74,8 @@ fn lose_a_host(lab: &mut Lab, services: &str) {
     lab.run(&["kill", "pi1"]);
     cli.write_inventory(&without_host(&five, "pi4"));
     replace_by_following_the_messages(&cli);
+    lab.on("pi5", has_ids);
+    run(&cli, "destroy").assert_success();
 }
 
 fn without_host(inventory: &str, host: &str) -> String {
@@ -223,7 +229,6 @@ fn replace_by_following_the_messages(cli: &Cli) {
     run(cli, &forget).assert_success();
     let status = run(cli, "status").assert_success();
     assert!(!status.combined().contains("pi1"), "{status}");
-    run(cli, "destroy").assert_success();
 }
 
 /// A cut link on which packets vanish, as behind a router. It pins the host's ARP entry on the

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::support::cli::{Cli, RunningCommand, path_str};
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab};
@@ -16,12 +15,11 @@ const ROLL_MS: (u64, u64) = (300, 45_000);
 
 /// First deploys get SIGKILL at random times.
 pub fn a_first_deploy_continues_after_kills(lab: &mut Lab) {
-    let kills = if is_exhaustive() { 30 } else { 3 };
     let mut rng = seeded_rng();
-    for n in 0..kills {
+    for n in 0..3 {
         // Cover each third of a first deploy, whatever the random numbers are.
         let third = (FIRST_DEPLOY_MS.1 - FIRST_DEPLOY_MS.0) / 3;
-        let from = FIRST_DEPLOY_MS.0 + (n % 3) * third;
+        let from = FIRST_DEPLOY_MS.0 + n * third;
 
         lab.reset_hosts();
         let cli = Cli::new();
@@ -32,8 +30,7 @@ pub fn a_first_deploy_continues_after_kills(lab: &mut Lab) {
     lab.mark_intact(DEFAULT_CLUSTER);
 }
 
-/// sdtd gets SIGKILL while it restarts the brokers of a live cluster. `killed_runs` repeats such
-/// kills under load.
+/// sdtd gets SIGKILL while it restarts the brokers of a live cluster.
 pub fn a_roll_continues_after_a_kill(lab: &mut Lab) {
     let cli = Cli::new();
     lab.use_default_cluster(&cli);

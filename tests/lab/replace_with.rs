@@ -10,39 +10,17 @@ use crate::support::load::Load;
 /// The host that dies, and its replacement.
 const DEAD_HOST: &str = "pi2";
 const NEW_HOST: &str = "pi5";
-/// The dead host has a ZooKeeper server and a broker; its replacement has neither.
+/// The dead host has a controller and a broker; its replacement has neither.
 const SERVICES: &str = "services:
-  zookeeper: { servers: [pi1, pi2, pi3] }   # three
-  kafka: { brokers: [pi1, pi2, pi3, pi4] }
-";
-/// Like [`SERVICES`], but with KRaft controllers instead of ZooKeeper.
-const KRAFT_SERVICES: &str = "services:
   kafka: { version: 4.1.1, mode: kraft, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3, pi4] }
 ";
 
-pub fn another_host_replaces_a_dead_zookeeper_server(lab: &mut Lab) {
-    replace_dead_host(lab, SERVICES);
-    lab.on(
-        NEW_HOST,
-        "grep -qx broker.id=2 /var/lib/kafka/broker/meta.properties && grep -qx 2 /var/lib/zookeeper/server/myid",
-    );
-    lab.on(NEW_HOST, "! test -e /var/lib/zookeeper/server/initialize");
-}
-
-pub fn another_host_replaces_a_dead_kraft_controller(lab: &mut Lab) {
-    replace_dead_host(lab, KRAFT_SERVICES);
-    lab.on(
-        NEW_HOST,
-        "grep -qx node.id=2 /var/lib/kafka/broker/meta.properties",
-    );
-}
-
 /// Switches the host off and replaces it; that run is killed once, and repeated. Then the dead host
 /// returns with its old data, and is cleaned up.
-fn replace_dead_host(lab: &mut Lab, services: &str) {
+pub fn another_host_replaces_a_dead_kraft_controller(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let before = Inventory::new().with_services(services);
+    let before = Inventory::new().with_services(SERVICES);
     let inventory = cli.write_inventory(&before);
     let path = path_str(&inventory);
     cli.run(&["deploy", path, "--yes"]).assert_success();
@@ -80,6 +58,10 @@ fn replace_dead_host(lab: &mut Lab, services: &str) {
         verdict.acked
     ));
 
+    lab.on(
+        NEW_HOST,
+        "grep -qx node.id=2 /var/lib/kafka/broker/meta.properties",
+    );
     let after = std::fs::read_to_string(&inventory).unwrap();
     assert!(!after.contains(DEAD_HOST), "{after}");
     cli.run(&args)

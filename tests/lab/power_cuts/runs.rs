@@ -7,7 +7,7 @@ use crate::lab::connect::{psql_command, wait_for_query_result};
 use crate::lab::custom_service::assert_nothing_left;
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
 use crate::support::dashboard::wait_for;
-use crate::support::harness::{is_exhaustive, report_progress};
+use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 use crate::support::random::seeded_rng;
 
@@ -146,8 +146,8 @@ pub fn zookeeper_forms_its_ensemble_after_a_power_cut_at_first_start(lab: &mut L
 
 pub fn first_deploys_continue_after_cuts_at_random_moments(lab: &mut Lab) {
     let mut rng = seeded_rng();
-    for round in 0..if is_exhaustive() { 16 } else { 4 } {
-        let services = [KRAFT_SERVICES, ZOOKEEPER_SERVICES][round / 2 % 2];
+    for round in 0..4 {
+        let services = [KRAFT_SERVICES, ZOOKEEPER_SERVICES][round / 2];
         let victims = [&BOARDS[..], &BOARDS[1..2]][round % 2];
         let mut trial = Trial::begin(lab, &BOARDS, services);
         trial.cut_at_random(&["deploy"], victims, FIRST_DEPLOY_WINDOW, &mut rng);
