@@ -5,7 +5,6 @@ use std::path::Path;
 use sdtd_driver::drill::LoadPhaseKind;
 
 use crate::support::cli::{Cli, path_str};
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
@@ -67,8 +66,8 @@ fn assert_voters(cli: &Cli, inventory: &Path, count: usize) {
     assert_eq!(active.count(), 1, "{status}");
 }
 
-/// One controller becomes three, five, and three again.
-pub fn controllers_are_added_and_removed_under_load(lab: &mut Lab) {
+/// One controller becomes three, five, and three again. Then Kafka 4 comes and goes.
+pub fn controllers_are_scaled_and_an_upgrade_is_undone_under_load(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
     let inventory = cli.write_inventory(&Inventory::new().with_services(SERVICES));
@@ -93,36 +92,13 @@ pub fn controllers_are_added_and_removed_under_load(lab: &mut Lab) {
 
     let even = cli.run(&["scale", "--controllers", "2", path_str(&inventory), "--yes"]);
     assert_eq!(even.code, Some(6), "{}", even.combined());
-    cli.run(&["destroy", path_str(&inventory), "--yes"])
-        .assert_success();
-}
 
-/// Upgrades the binaries first, which can be undone, and then finalizes the features.
-pub fn kraft_is_upgraded_from_3_to_4_under_load(lab: &mut Lab) {
-    lab.reset_hosts();
-    let cli = Cli::new();
-    let services = SERVICES.replace("controllers: 1", "controllers: 3");
-    let inventory = cli.write_inventory(&Inventory::new().with_services(&services));
-    let path = path_str(&inventory);
-    cli.deploy(&inventory).assert_success();
-
+    // `main_job` finalizes such an upgrade.
     run_under_load(&cli, &inventory, "forth", &["upgrade", "kafka", "4.1.1"]);
-    cli.run(&["status", path])
+    cli.run(&["status"])
         .assert_success()
         .assert_contains(&["kafka 4.1.1 is not finalized"]);
-    if is_exhaustive() {
-        run_under_load(&cli, &inventory, "back", &["upgrade", "kafka", "3.9.1"]);
-        run_under_load(&cli, &inventory, "again", &["upgrade", "kafka", "4.1.1"]);
-    }
-
-    run_under_load(
-        &cli,
-        &inventory,
-        "features",
-        &["upgrade", "kafka", "--finalize"],
-    );
-    let downgrade = cli.run(&["upgrade", "kafka", "3.9.1", path, "--yes"]);
-    assert_eq!(downgrade.code, Some(6), "{}", downgrade.combined());
+    run_under_load(&cli, &inventory, "back", &["upgrade", "kafka", "3.9.1"]);
     assert_voters(&cli, &inventory, 3);
-    cli.run(&["destroy", path, "--yes"]).assert_success();
+    cli.run(&["destroy", "--yes"]).assert_success();
 }

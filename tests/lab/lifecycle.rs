@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 
 use crate::support::cli::{Cli, CommandOutput, path_str, run_with_timeout};
 use crate::support::harness::report_progress;
-use crate::support::lab::Lab;
 use crate::support::lab::inventory::{Inventory, TOPIC};
 use crate::support::lab::quorum::{
     QuorumExpectation, QuorumWatch, find_unsafe_stops, format_timeline,
 };
+use crate::support::lab::{HOSTS, Lab};
 use crate::support::load::{Load, Pause, ROLL_PAUSE_MS, SESSION_TIMEOUT_MS, assert_pause_within};
 
 /// One server and one broker, in the oldest supported versions. The topic gets as many replicas as
 /// there are brokers, up to three. The load uses it, so its retention is unlimited.
 const INITIAL_SERVICES: &str = "services:\n  zookeeper: { version: 3.6.2, servers: 1 }\n  \
-                     kafka: { version: 2.7.0, brokers: 1, config: { queued.max.requests: 400 } }\n\
+                     kafka: { version: 2.7.0, brokers: 1, config: { queued.max.requests: 400 } } # ours\n\
                      topics:\n  velib-stations: { partitions: 6, config: { retention.ms: -1 } }\n";
 /// The seconds that a stage may take on a busy machine.
 const TIMEOUT: u64 = 900;
@@ -27,6 +27,15 @@ struct Stage<'a> {
     pause: u64,
     /// The state that other voters must be in when a voter is stopped.
     voters: QuorumExpectation,
+}
+
+/// Returns a stage in which members restart one at a time.
+fn roll<'a>(args: &'a [&'a str]) -> Stage<'a> {
+    Stage {
+        args,
+        pause: ROLL_PAUSE_MS,
+        voters: QuorumExpectation::Serves,
+    }
 }
 
 struct LoadedCluster<'a> {
@@ -92,11 +101,6 @@ pub fn no_message_is_lost_through_scale_upgrade_and_migration(lab: &mut Lab) {
         inventory,
         load,
     };
-    let roll = |args| Stage {
-        args,
-        pause: ROLL_PAUSE_MS,
-        voters: QuorumExpectation::Serves,
-    };
 
     cluster.run_stage(
         lab,
@@ -117,15 +121,73 @@ pub fn no_message_is_lost_through_scale_upgrade_and_migration(lab: &mut Lab) {
     let written = read(&cluster.inventory).replace("requests: 400", "requests: 401");
     cli.write_inventory(&written);
     cluster.run_stage(lab, &roll(&["deploy"]));
-    cluster.run_stage(lab, &roll(&["upgrade", "zookeeper", "3.8.4"]));
-    cluster.run_stage(lab, &roll(&["upgrade", "kafka", "3.9.1"]));
-    cluster.run_stage(lab, &roll(&["upgrade", "kafka", "--finalize"]));
+    upgrade_zookeeper(lab, &mut cluster);
+    upgrade_kafka(lab, &mut cluster);
     cluster.run_stage(lab, &roll(&["migrate", "kraft"]));
     cluster.run_stage(lab, &roll(&["migrate", "kraft", "--finalize"]));
 
     cluster.run_stage(lab, &roll(&["scale", "--brokers", "3"]));
     assert_three_replicas(&cli, &cluster.inventory, TOPIC, &config);
     cluster.load.finish();
+}
+
+fn upgrade_zookeeper(lab: &Lab, cluster: &mut LoadedCluster<'_>) {
+    cluster.run_stage(lab, &roll(&["upgrade", "zookeeper", "3.8.4"]));
+
+    let status = cluster.cli.run(&["status"]).assert_success();
+    let servers = status.stdout.lines().filter(|line| line.contains("3.8.4"));
+    let hosts: Vec<&str> = servers
+        .filter_map(|line| {
+            line.split_whitespace()
+                .next()?
+                .strip_prefix("zookeeper.server@")
+        })
+        .collect();
+    assert_eq!(hosts.len(), 3, "{status}");
+    for host in hosts {
+        lab.on(host, "! test -e /etc/zookeeper/log4j.properties");
+        lab.on(host, "test -s /var/log/zookeeper/zookeeper-server.log");
+    }
+}
+
+/// The binaries come first, and can be downgraded until the protocol follows.
+fn upgrade_kafka(lab: &Lab, cluster: &mut LoadedCluster<'_>) {
+    let cli = cluster.cli;
+    cli.run(&["upgrade", "kafka", "4.1.1", "--yes"])
+        .assert_code(6);
+    for version in ["3.9.1", "2.7.0", "3.9.1"] {
+        cluster.run_stage(lab, &roll(&["upgrade", "kafka", version]));
+        assert_running_version(lab, version, "2.7");
+    }
+    let written = read(&cluster.inventory);
+    let is_edited = written.contains("version: 3.9.1, brokers: 5") && written.contains("# ours");
+    assert!(is_edited, "{written}");
+    cli.run(&["status"])
+        .assert_success()
+        .assert_contains(&["kafka 3.9.1 is not finalized", "stays at 2.7"]);
+
+    cluster.run_stage(lab, &roll(&["upgrade", "kafka", "--finalize"]));
+    assert_running_version(lab, "3.9.1", "3.9");
+    cli.run(&["upgrade", "kafka", "2.7.0", "--yes"])
+        .assert_code(6);
+    cli.run(&["rollback", "--yes"]).assert_code(6);
+}
+
+/// Checks what each broker last logged. Unlike the files, that shows what is running.
+fn assert_running_version(lab: &Lab, version: &str, protocol: &str) {
+    for (prefix, expected) in [
+        ("Kafka version: ", version),
+        ("inter.broker.protocol.version = ", protocol),
+    ] {
+        let find = format!("grep -ho '{prefix}[0-9.]*' /var/log/kafka/kafka-broker.log* | tail -1");
+        for host in HOSTS {
+            assert_eq!(
+                lab.on(host, &find),
+                format!("{prefix}{expected}\n"),
+                "on {host}"
+            );
+        }
+    }
 }
 
 /// Checks that each partition of a topic has three replicas, and that the topic has exactly these

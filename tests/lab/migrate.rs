@@ -1,8 +1,7 @@
-//! Kafka migrates from ZooKeeper to KRaft while clients write and read. The migration is undone,
-//! repeated with a kill midway, and finalized.
+//! Kafka migrates from ZooKeeper to KRaft while clients write and read. The migration and its
+//! undoing are killed midway. Then it is repeated, and finalized.
 
 use crate::support::cli::{Cli, RunningCommand, path_str, run_with_timeout};
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::Lab;
 use crate::support::lab::inventory::Inventory;
@@ -34,11 +33,13 @@ pub fn kafka_moves_to_kraft_and_back_under_load(lab: &mut Lab) {
         &["migrate", "kraft"][..],
         &["migrate", "kraft", "--undo"][..],
     );
-    let mut commands = vec![(migrate, false), (undo, false), (migrate, true)];
-    if is_exhaustive() {
-        commands.extend([(undo, true), (migrate, false)]);
-    }
-    commands.push((&["migrate", "kraft", "--finalize"][..], false));
+    let finalize = &["migrate", "kraft", "--finalize"][..];
+    let commands = [
+        (migrate, true),
+        (undo, true),
+        (migrate, false),
+        (finalize, false),
+    ];
 
     for (args, is_killed) in commands {
         let all = [args, &[path, "--yes", "--json"]].concat();

@@ -61,6 +61,5 @@ mod strangers;
 mod sudo;
 pub mod trials;
 mod unreachable_hosts;
-mod upgrade;
 mod weather;
 mod year;

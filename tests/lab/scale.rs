@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use crate::support::cli::{Cli, RunningCommand, path_str};
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::quorum::{
@@ -22,17 +21,11 @@ const INITIAL_SERVICES: &str = "services:
   kafka: { jvm: [-Xshare:off], brokers: 1 }
 ";
 
-/// One server and one broker become three and five; then there are three brokers again.
-pub fn a_cluster_grows_and_shrinks_under_load(lab: &mut Lab) {
-    grow_and_shrink(lab);
-}
-
-/// Grows the ensemble and shrinks it back to one server; with `./test --full`, via five and three.
-pub fn zookeeper_shrinks_to_one_server_under_load(lab: &mut Lab) {
+/// One server and one broker become three and five. Then there are three brokers again, and the
+/// ensemble goes through five and three servers back to one.
+pub fn brokers_and_zookeeper_grow_and_shrink_under_load(lab: &mut Lab) {
     let (cli, inventory) = grow_and_shrink(lab);
-    let full = is_exhaustive();
-    let numbers: &[&str] = if full { &["5", "3", "1"] } else { &["1"] };
-    for &servers in numbers {
+    for servers in ["5", "3", "1"] {
         let load = Load::start(&cli, &inventory, &format!("servers-{servers}"));
         // Each broker restarts for this, and the first load's topic still has a single replica.
         let args = ["--zookeepers", servers, "--accept-unavailable"];

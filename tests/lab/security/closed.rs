@@ -18,7 +18,7 @@ const GIVEN_PASSWORD: &str = r#"planted"=;$pass#word"#;
 const CLIENT_REFUSED_CODE: &str = "SDTD-SECURITY-07";
 const UNKNOWN_LOGIN_CODE: &str = "SDTD-SECURITY-08";
 
-pub fn only_authenticated_users_connect_and_no_secret_leaks(lab: &mut Lab) {
+pub fn only_users_connect_all_commands_work_and_no_secret_leaks(lab: &mut Lab) {
     let cluster = prepare_cluster(lab);
     let processes = ProcessWatch::start();
 
@@ -27,14 +27,6 @@ pub fn only_authenticated_users_connect_and_no_secret_leaks(lab: &mut Lab) {
         .assert_contains(&["SDTD-SECURITY-10"]);
     assert_printed_settings_work(&cluster, lab);
     assert_refusals_are_explained(&cluster);
-    cluster.assert_only_reported_ports_are_open(lab);
-    assert_no_leaks(&cluster, lab, processes);
-}
-
-pub fn commands_work_and_a_password_is_rotated_under_load(lab: &mut Lab) {
-    let cluster = prepare_cluster(lab);
-    let processes = ProcessWatch::start();
-    cluster.change("deploy");
 
     let mut program = ShopProgram::start(&cluster, &cluster.client_settings("shop", "python"));
     assert_commands_work(&cluster);
