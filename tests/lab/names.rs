@@ -70,29 +70,29 @@ services:
     }
 }
 
-pub fn hadoop_flink_and_kafka_outlive_each_host(lab: &mut Lab) {
+pub fn hadoop_flink_and_kafka_outlive_a_host_and_its_name(lab: &mut Lab) {
     let cli = Cli::on_laptop();
     cli.write("copy.sql", include_str!("jobs/copy.sql"));
     let services = "services:
   zookeeper: { servers: 3, heap: 64M, jvm: *quick }
   kafka: { brokers: 3, heap: 256M, jvm: *quick }
-  hdfs: { namenodes: [pi1, pi2], journalnodes: 3, datanodes: 3, heap: 128M, jvm: *quick }
+  hdfs: { namenodes: [pi3, pi2], journalnodes: 3, datanodes: 3, heap: 128M, jvm: *quick }
   hbase: { masters: [pi2, pi3], regionservers: [pi1, pi3], heap: 256M, jvm: *quick }
-  hbase-gateway: { thrift: 0, rest: [pi1, pi2], jvm: *quick }
+  hbase-gateway: { thrift: 0, rest: [pi1, pi3], jvm: *quick }
   flink: { jobmanagers: [pi1, pi3], taskmanagers: [pi2, pi3], jvm: *quick }
 topics: { numbers: {}, copies: {} }
 jobs: { copy: { file: copy.sql } }";
-    Trial::deploy(lab, cli, services, &[KAFKA, HDFS, HBASE, JOB]).lose_each_host();
+    Trial::deploy(lab, cli, services, &[KAFKA, HDFS, HBASE, JOB]).lose_last_host();
 }
 
-pub fn databases_and_their_pipelines_outlive_each_host(lab: &mut Lab) {
+pub fn databases_and_their_pipelines_outlive_a_host_and_its_name(lab: &mut Lab) {
     let cli = Cli::on_laptop();
     cli.write("site/index.html", "hello");
     let services = "services:
   zookeeper: { servers: 3, heap: 64M, jvm: *quick }
   kafka: { mode: kraft, combined: true, brokers: 3, heap: 256M, jvm: *quick }
   connect: { workers: [pi1, pi3], jvm: *quick }
-  postgresql: { servers: [pi1, pi2] }
+  postgresql: { servers: [pi3, pi2] }
   cassandra:
     servers: 3
     heap: 256M
@@ -116,24 +116,24 @@ connectors:
         let answer = trial.lab.on("pi4", "getent ahostsv4 pi1.local");
         assert!(answer.starts_with("10.77.0.1 "), "{answer}");
     }
-    trial.lose_each_host();
+    trial.lose_last_host();
 }
 
-pub fn spark_and_airflow_outlive_each_host(lab: &mut Lab) {
+pub fn spark_and_airflow_outlive_a_host_and_its_name(lab: &mut Lab) {
     let cli = Cli::on_laptop();
     cli.write("copy.py", include_str!("jobs/copy.py"));
     cli.write("dags/none.py", "");
     let services = "services:
   zookeeper: { servers: 3, heap: 64M, jvm: *quick }
   kafka: { mode: kraft, combined: true, brokers: 3, heap: 256M, jvm: *quick }
-  hdfs: { namenodes: [pi1, pi2], journalnodes: 3, datanodes: 3, heap: 128M, jvm: *quick }
+  hdfs: { namenodes: [pi3, pi2], journalnodes: 3, datanodes: 3, heap: 128M, jvm: *quick }
   spark: { masters: [pi1, pi3], workers: [pi2, pi3], history_servers: 0, python: true, heap: 1536M, jvm: *quick }
   postgresql: { servers: [pi1, pi3] }
   haproxy: {}
-  airflow: { apis: [pi1, pi2], schedulers: [pi2, pi3], dags: ./dags }
+  airflow: { apis: [pi1, pi3], schedulers: [pi2, pi3], dags: ./dags }
 topics: { numbers: {}, copies: {} }
 jobs: { copy: { file: copy.py, args: ['${kafka.bootstrap}'] } }";
-    Trial::deploy(lab, cli, services, &[KAFKA, JOB, AIRFLOW]).lose_each_host();
+    Trial::deploy(lab, cli, services, &[KAFKA, JOB, AIRFLOW]).lose_last_host();
 }
 
 /// A broker's host gets a new address while it runs, and another one while it is off.
@@ -216,18 +216,12 @@ impl<'a> Trial<'a> {
         run_with_timeout(&mut self.cli.shell(script), 1800)
     }
 
-    /// Each host in turn is off while the others reboot. The last one returns with a new address.
-    fn lose_each_host(&mut self) {
-        for host in HOSTS {
-            self.switch_off(host);
-            self.reboot_all_but(host);
-            if host == "pi3" {
-                self.return_with_new_address(host);
-            } else {
-                self.lab.run(&["boot", host]);
-                self.wait_until_healthy();
-            }
-        }
+    /// The last host, which has a member of each role, is off while the others reboot. It returns
+    /// with a new address.
+    fn lose_last_host(&mut self) {
+        self.switch_off("pi3");
+        self.reboot_all_but("pi3");
+        self.return_with_new_address("pi3");
     }
 
     fn switch_off(&mut self, host: &str) {

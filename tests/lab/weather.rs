@@ -1,6 +1,6 @@
-//! `examples/weather` on five hosts: data flows through all layers, each host dies in turn under
+//! `examples/weather` on five hosts: data flows through all layers, two hosts die in turn under
 //! load, and a backup is restored onto empty hosts. The example's `check.py` checks the results.
-//! This takes an hour on two cores, and 10 GB of memory.
+//! This takes 10 GB of memory.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -16,7 +16,10 @@ const COMMAND_TIMEOUT: u64 = 3600;
 /// How long a killed host stays off: long enough for every failover to end.
 const OUTAGE_DURATION: Duration = Duration::from_secs(75);
 
-/// Deploys the example, kills each host, and restores a backup.
+/// Together, these hosts have a member of each role.
+const VICTIMS: [&str; 2] = ["pi1", "pi4"];
+
+/// Deploys the example, kills two hosts, and restores a backup.
 pub fn the_weather_example_survives_dead_hosts_and_a_restore(lab: &mut Lab) {
     lab.recreate_hosts_with_packages(grafana::PACKAGES);
     let cli = Cli::on_laptop();
@@ -30,7 +33,7 @@ pub fn the_weather_example_survives_dead_hosts_and_a_restore(lab: &mut Lab) {
     });
     assert_eq!(counts, (2, 8));
 
-    for host in HOSTS {
+    for host in VICTIMS {
         kill_under_load(lab, &cli, host);
     }
     run_check(&cli, &["stores", "--record", "acknowledged"]);

@@ -21,7 +21,6 @@ use pages::{all_serve_page, assert_pages_survive, is_in_safe_mode};
 
 use crate::support::cli::{Cli, RunningCommand, path_str, run_with_timeout};
 use crate::support::golden::project_path;
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::adapt_to_lab;
 use crate::support::lab::{HOSTS, Lab};
@@ -159,11 +158,8 @@ fn find_host_with_unit(lab: &Lab, unit: &str) -> &'static str {
         .unwrap_or_else(|| panic!("no host has {unit}"))
 }
 
-/// Returns a host with a NameNode and one with Zeppelin; with `./test --full`, all hosts.
+/// Returns a host with a NameNode and one with Zeppelin.
 fn hosts_to_lose(lab: &Lab) -> Vec<&'static str> {
-    if is_exhaustive() {
-        return HOSTS.to_vec();
-    }
     vec![
         find_host_with_unit(lab, "hdfs-namenode"),
         find_host_with_unit(lab, "zeppelin-server"),

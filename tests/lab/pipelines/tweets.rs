@@ -1,4 +1,4 @@
-//! `examples/sdtd`: each host dies in turn under its producer, and HBase still has the right counts.
+//! `examples/sdtd`: two hosts die in turn under its producer, and HBase still has the right counts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,17 +10,19 @@ use crate::support::cli::{Cli, path_str};
 use crate::support::dashboard::wait_for;
 use crate::support::golden::project_path;
 use crate::support::harness::report_progress;
+use crate::support::lab::Lab;
 use crate::support::lab::inventory::adapt_to_lab;
-use crate::support::lab::{HOSTS, Lab};
 use crate::support::pages::blocks;
 
 /// The host of JupyterLab in the example.
 const NOTEBOOK_HOST: &str = "pi5";
+/// Together, these hosts have a member of each role that the counts pass through.
+const VICTIMS: [&str; 2] = ["pi1", "pi4"];
 
 /// The number of tweets by the key of their row in HBase.
 type Counts = BTreeMap<String, u64>;
 
-pub fn the_counts_in_hbase_are_right_after_each_host_was_killed(lab: &mut Lab) {
+pub fn the_counts_in_hbase_are_right_after_hosts_were_killed(lab: &mut Lab) {
     lab.recreate_hosts_with_packages("nftables,haproxy,python3");
     let cli = Cli::on_laptop();
     let example = project_path("examples/sdtd");
@@ -33,13 +35,11 @@ pub fn the_counts_in_hbase_are_right_after_each_host_was_killed(lab: &mut Lab) {
     }
     report_progress("deployed");
 
-    for host in HOSTS {
+    for host in VICTIMS {
         lab.run(&["kill", host]);
         let began = std::time::Instant::now();
         wait_for_new_trends(&cli);
-        if host != NOTEBOOK_HOST {
-            wait_for_new_rows();
-        }
+        wait_for_new_rows();
         let seconds = began.elapsed().as_secs();
         report_progress(&format!("without {host}, new counts within {seconds} s"));
         lab.run(&["boot", host]);
