@@ -5,7 +5,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::support::cli::{Cli, path_str};
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::cql::RowWriter;
 use crate::support::lab::inventory::Inventory;
@@ -21,8 +20,7 @@ const SERVICES: &str = "services:
 const UNIT: &str = "cassandra-server";
 const DATA_FOLDER: &str = "/var/lib/cassandra/server";
 
-/// Deploys three servers and changes them under load. With `./test --full`, a server also loses
-/// its disk.
+/// Deploys three servers and changes them under load. Last, a server loses its disk.
 pub fn no_row_is_lost_through_faults_roll_and_scale(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
@@ -51,10 +49,8 @@ pub fn no_row_is_lost_through_faults_roll_and_scale(lab: &mut Lab) {
     lab.run(&["kill", "pi3"]);
     run_change(&cli, &inventory, &["replace", "pi3", "--with", "pi5"]);
     writer.assert_all_rows("a dead host was replaced");
-    if is_exhaustive() {
-        lose_disk(lab, &cli, &inventory);
-        writer.assert_all_rows("a server lost its disk");
-    }
+    lose_disk(lab, &cli, &inventory);
+    writer.assert_all_rows("a server lost its disk");
 }
 
 /// Runs a command that changes the cluster, and reports how long it took.

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use crate::support::browser::Browser;
 use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
 use crate::support::dashboard::{DashboardProcess, wait_for, wait_until_page_is_healthy};
-use crate::support::harness::is_exhaustive;
 use crate::support::harness::report_progress;
 use crate::support::lab::inventory::{Inventory, TOPIC};
 use crate::support::lab::{HOSTS, Lab};
@@ -261,7 +260,7 @@ fn show_hostile_messages(cluster: &mut WatchedCluster) {
 /// A search reads all messages in constant memory. A search that stops at its limit resumes
 /// without a gap or a duplicate.
 fn search_many_messages(cluster: &mut WatchedCluster) {
-    let count = if is_exhaustive() { 10_000_000 } else { 200_000 };
+    let count = 10_000_000;
     let commands = format!(
         "sdtd topics create many --partitions 3 --replication 1 --yes
          seq -f '<%.0f>' {count} | sdtd produce many"

@@ -1,19 +1,17 @@
 //! `sdtd drill all` breaks the default cluster under load, and no message is lost. A drill whose
 //! fault has no effect fails.
 //!
-//! `SDTD_LAB_DRILLS=cut-network,power-off` runs those drills instead of the default ones.
+//! `SDTD_LAB_DRILLS=cut-network,power-off` runs only those drills.
 
 use std::path::{Path, PathBuf};
 
 use crate::support::cli::{Cli, RunningCommand, path_str, run_with_timeout};
-use crate::support::harness::{is_exhaustive, report_progress, wait_until};
+use crate::support::harness::{report_progress, wait_until};
 use crate::support::lab::inventory::Inventory;
 use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab};
 use crate::support::load::slack;
 
-/// The drills that run by default. `./test --full` runs all of them.
-const DEFAULT_DRILLS: &str = "kill-leader,pause-short,kill-quorum-leader";
-/// The timeouts in seconds: for the default drills, and for all drills.
+/// The timeouts in seconds: for one drill, and for all drills.
 const TIMEOUTS: (u64, u64) = (400, 2400);
 
 /// The host that may get a small disk for the data of its broker.
@@ -40,8 +38,7 @@ fn write_drill_inventory(cli: &Cli) -> PathBuf {
 pub fn drills_lose_no_message_and_leave_nothing_behind(lab: &mut Lab) {
     let cli = Cli::new();
     let chosen = std::env::var("SDTD_LAB_DRILLS").ok();
-    let full = is_exhaustive();
-    let only = chosen.as_deref().or((!full).then_some(DEFAULT_DRILLS));
+    let only = chosen.as_deref();
     let fills_disk = only.is_none_or(|only| only.split(',').any(|name| name == "disk-full"));
     if fills_disk {
         deploy_with_small_disk(lab, &cli);
@@ -61,12 +58,7 @@ pub fn drills_lose_no_message_and_leave_nothing_behind(lab: &mut Lab) {
     let slack = slack().to_string();
     let mut args = vec!["drill", "all", path_str(&path), "--json", "--slack", &slack];
     args.extend(only.into_iter().flat_map(|only| ["--only", only]));
-    let limit = if only == Some(DEFAULT_DRILLS) {
-        TIMEOUTS.0
-    } else {
-        TIMEOUTS.1
-    };
-    let output = run_with_timeout(&mut cli.sdtd(&args), limit);
+    let output = run_with_timeout(&mut cli.sdtd(&args), TIMEOUTS.1);
 
     let last = output.stdout.lines().last().unwrap_or_default();
     let summary: serde_json::Value = serde_json::from_str(last).unwrap_or_default();

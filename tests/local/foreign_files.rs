@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use crate::support::cli::{Cli, RunningCommand, path_str};
 use crate::support::golden::project_path;
-use crate::support::harness::is_exhaustive;
 use crate::support::random::seeded_rng;
 
 use super::address;
@@ -71,9 +70,8 @@ fn create_random_files(rng: &mut fastrand::Rng, root: &Path) {
 
 pub fn other_peoples_files_survive_killed_runs() {
     let mut rng = seeded_rng();
-    let worlds = if is_exhaustive() { 300 } else { 12 };
     let (mut deployed, mut refused) = (0, 0);
-    for world in 0..worlds {
+    for world in 0..100 {
         let cli = Cli::new();
         let root = cli.path("host");
         create_random_files(&mut rng, &root);

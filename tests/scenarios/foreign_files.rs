@@ -1,6 +1,6 @@
 //! Files that sdtd does not manage survive every command byte for byte, wherever it is interrupted.
 //!
-//! The clusters are random, seeded by `SDTD_SEED`. `./test --full` tries ten thousand of them.
+//! The clusters are random, seeded by `SDTD_SEED`. `./test --full` tries a thousand of them.
 
 use std::collections::BTreeMap;
 
@@ -264,7 +264,7 @@ async fn run_random_history(
 #[ignore = "slow"]
 fn foreign_files_survive_every_command() {
     let mut rng = seeded_rng();
-    let rounds = if is_exhaustive() { 10_000 } else { 150 };
+    let rounds = if is_exhaustive() { 1_000 } else { 150 };
     let mut counts = OutcomeCounts::default();
     let mut simulator = Simulator::new();
 

@@ -42,7 +42,7 @@ struct Recording {
 /// The panic payload of [`skip`].
 struct Skipped(String);
 
-/// Whether tests try all of their variations (`./test --full`), instead of a fixed sample.
+/// Whether the simulator's tests try every step (`./test --full`), instead of a fixed sample.
 pub fn is_exhaustive() -> bool {
     is_switched_on("SDTD_FULL")
 }
