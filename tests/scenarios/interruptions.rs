@@ -2,6 +2,7 @@
 //! as an uninterrupted run, and the simulator's invariants hold throughout.
 //!
 //! A test named `…_sampled_steps` interrupts every nth step, and every step with `./test --full`.
+//! Each of them makes dozens of runs, so a plain `./test` only interrupts a change of settings.
 
 use std::collections::BTreeMap;
 
@@ -221,6 +222,7 @@ fn a_migration_rollback_converges_after_a_link_is_lost_after_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_first_deploy_converges_after_failures_of_sampled_steps() {
     interrupt_first_deploy(
         TEST_SERVICES,
@@ -256,6 +258,7 @@ fn a_first_deploy_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_first_deploy_of_kafka_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_first_deploy(ZOOKEEPER_INVENTORY, Interruption::Killed, Sample(6, 2));
 }
@@ -267,6 +270,7 @@ fn a_first_deploy_that_formats_disks_converges_after_the_run_is_killed_at_sample
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_converges_after_a_failure_of_any_step() {
     interrupt_config_change(Interruption::StepFault(StepFaultKind::Fails));
 }
@@ -326,6 +330,7 @@ fn interrupt_resize(
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_moves_converge_after_the_run_is_killed_at_sampled_steps() {
     interrupt_broker_resize("1", "3", Interruption::Killed, Sample(6, 1));
     interrupt_broker_resize("3", "1", Interruption::Killed, Sample(6, 2));
@@ -338,6 +343,7 @@ fn replica_moves_converge_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn growth_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_ensemble_resize("[a]", "[a, b, c]", Interruption::Killed, Sample(6, 0));
     interrupt_ensemble_resize(
@@ -360,6 +366,7 @@ fn growth_converges_after_failures_of_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_ensemble_resize("[a, b, c]", "[a]", Interruption::Killed, Sample(6, 1));
     interrupt_ensemble_resize(
@@ -492,6 +499,7 @@ fn interrupt_upgrade(versions: &[&str], finalize: bool, fault: Interruption, sam
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_upgrade(&["3.9.1"], false, Interruption::Killed, Sample(4, 0));
     interrupt_upgrade(
@@ -503,6 +511,7 @@ fn an_upgrade_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_downgrade_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_upgrade(
         &["3.9.1", "2.7.0"],
@@ -513,6 +522,7 @@ fn a_downgrade_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn finalizing_converges_after_the_run_is_killed_at_sampled_steps() {
     interrupt_upgrade(&["3.9.1"], true, Interruption::Killed, Sample(2, 0));
     interrupt_upgrade(
@@ -525,6 +535,7 @@ fn finalizing_converges_after_the_run_is_killed_at_sampled_steps() {
 
 /// The next run can roll the upgrade back, wherever it was killed.
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_that_is_killed_at_sampled_steps_can_be_rolled_back() {
     let mut simulator = prepare_upgrade(&["3.9.1"], false);
     with_paused_time(async {
@@ -647,6 +658,7 @@ fn a_restored_host_converges_after_failures_of_sampled_steps() {
 
 /// A rolling reboot is killed at each of its steps, and the same command completes it.
 #[test]
+#[ignore = "slow"]
 fn maintenance_converges_after_the_run_is_killed_at_any_step() {
     let mut simulator = Simulator::new();
     ZOOKEEPER_INVENTORY.clone_into(&mut simulator.inventory);

@@ -160,6 +160,7 @@ async fn report_damaged_files(simulator: &Simulator) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_damaged_file_is_reported_and_repaired() {
     let damages: [fn(&str) -> String; 3] = [
         |_| String::new(),

@@ -43,6 +43,7 @@ fn a_replacement_converges_after_the_run_is_killed_at_sampled_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replacement_converges_after_failures_of_sampled_steps() {
     interrupt_replacement(
         ZOOKEEPER_SERVICES,

@@ -132,6 +132,7 @@ async fn kill_at_steps(
 }
 
 #[test]
+#[ignore = "slow"]
 fn switching_on_and_off_is_finished_after_a_kill() {
     with_paused_time(async {
         let mut simulator = deploy_cluster("off").await;
