@@ -31,6 +31,21 @@ fn tests_do_not_rebuild_a_crate_of_the_program() {
     );
 }
 
+#[cfg(feature = "rdkafka")]
+#[test]
+fn the_feature_rdkafka_rebuilds_only_the_two_crates_that_have_it() {
+    let plain = list_crates(&["--edges=normal,build,dev"]);
+    let with_feature = list_crates(&["--edges=normal,build,dev", "--features=rdkafka"]);
+
+    let changed = plain.difference(&with_feature);
+    let names: Vec<_> = changed.filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(
+        names,
+        ["sdtd", "sdtd-kafka"],
+        "give the others these features in [workspace.dependencies]"
+    );
+}
+
 #[test]
 fn a_missing_program_is_reported() {
     assert_eq!(installation_advice(&["sh"]), None);
