@@ -4,7 +4,29 @@
 use crate::support::cli::{Cli, path_str};
 use crate::support::lab::inventory::{Inventory, TOPIC};
 use crate::support::lab::observer::{Observer, Sample};
-use crate::support::lab::{HOSTS, Lab, ZOOKEEPER_HOSTS};
+use crate::support::lab::{DEFAULT_CLUSTER, HOSTS, Lab, ZOOKEEPER_HOSTS};
+
+/// In a roll of a healthy cluster, each member is ready before the next stops, so its gate is never
+/// seen closed. Here a member on another host is down.
+pub fn no_member_is_restarted_while_another_is_down(lab: &mut Lab) {
+    let cli = Cli::new();
+    lab.use_default_cluster(&cli);
+    lab.mark_changed();
+
+    for role in ["zookeeper.server", "kafka.broker"] {
+        let unit = role.replace('.', "-");
+        lab.on("pi3", &format!("systemctl stop {unit}"));
+        let before = lab.unit_start_times();
+        let member = format!("{role}@pi1");
+        cli.run(&["restart", "--only", &member, "--yes", "inventory.yaml"])
+            .assert_code(1)
+            .assert_contains(&["SDTD-QUORUM-02", &format!("{member} was not changed")]);
+        assert_eq!(before, lab.unit_start_times(), "no unit may be restarted");
+        cli.run(&["start", "--yes"]).assert_success();
+    }
+    cli.run(&["verify"]).assert_success();
+    lab.mark_intact(DEFAULT_CLUSTER);
+}
 
 /// `queued.max.requests` needs a restart of each broker.
 pub fn brokers_restart_one_at_a_time_and_the_controller_last(lab: &mut Lab) {

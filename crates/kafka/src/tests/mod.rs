@@ -3,6 +3,7 @@
 pub(crate) mod driver;
 mod fake;
 mod frames;
+mod gates;
 mod health;
 mod limits;
 mod live;
