@@ -79,12 +79,11 @@ pub fn the_stack_is_scaled_and_a_host_replaced(lab: &mut Lab) {
     })
 }
 
-/// Hosts are switched off, one after another.
+/// A host with Zeppelin, a DataNode and a region server is switched off. `failover` loses a NameNode.
 pub fn the_stack_survives_a_lost_host(lab: &mut Lab) {
     with_stack(lab, |lab, cli, path| {
-        for host in hosts_to_lose(lab) {
-            lose_host(lab, cli, path, host);
-        }
+        let host = find_host_with_unit(lab, "zeppelin-server");
+        lose_host(lab, cli, path, host);
     })
 }
 
@@ -156,14 +155,6 @@ fn find_host_with_unit(lab: &Lab, unit: &str) -> &'static str {
         .into_iter()
         .find(has)
         .unwrap_or_else(|| panic!("no host has {unit}"))
-}
-
-/// Returns a host with a NameNode and one with Zeppelin.
-fn hosts_to_lose(lab: &Lab) -> Vec<&'static str> {
-    vec![
-        find_host_with_unit(lab, "hdfs-namenode"),
-        find_host_with_unit(lab, "zeppelin-server"),
-    ]
 }
 
 /// Kills the first deploy while a NameNode is formatted and while HBase first starts, then
