@@ -40,12 +40,6 @@ fn the_java_passes_its_unit_tests_with_the_newest_versions() {
     run_maven_tests("");
 }
 
-#[test]
-#[ignore = "downloads a second version of each service"]
-fn the_java_passes_its_unit_tests_with_the_oldest_versions() {
-    run_maven_tests("--activate-profiles oldest");
-}
-
 fn run_pytest(markers: &str) {
     run_unit_tests(&format!(
         r#". scripts/need.sh
@@ -60,11 +54,21 @@ fn the_python_passes_its_unit_tests() {
     run_pytest("not server");
 }
 
-#[test]
-#[ignore = "starts PostgreSQL"]
-fn the_python_passes_its_tests_with_a_server() {
-    sdtd_testkit::require_programs(&["pg_ctlcluster"]);
-    run_pytest("server");
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "downloads a second version of each service"]
+    fn the_java_passes_its_unit_tests_with_the_oldest_versions() {
+        run_maven_tests("--activate-profiles oldest");
+    }
+
+    #[test]
+    #[ignore = "starts PostgreSQL"]
+    fn the_python_passes_its_tests_with_a_server() {
+        sdtd_testkit::require_programs(&["pg_ctlcluster"]);
+        run_pytest("server");
+    }
 }
 
 /// Otherwise a host would run different code from the code that was compiled and tested.
