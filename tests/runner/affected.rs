@@ -11,8 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use sdtd_catalog::Catalog;
 
 use crate::support::golden::{list_files_recursively, project_path};
@@ -34,7 +32,10 @@ const PARTS: [(&str, &str); 5] = [
 /// What every test of a group runs on.
 const GROUPS: [(&str, &str); 3] = [
     ("check", "tests/check.rs"),
-    ("lab", "lab tests/support/lab"),
+    (
+        "lab",
+        "lab/lab lab/board.sh lab/laptop.sh tests/support/lab",
+    ),
     ("local", "tests/local/mod.rs"),
 ];
 
@@ -120,14 +121,13 @@ fn is_below(path: &str, roots: impl IntoIterator<Item: AsRef<Path>>) -> bool {
     roots.any(|root| Path::new(path).starts_with(root))
 }
 
-/// Whether a file among the shared code is a unit test, or belongs to the simulator.
+/// Whether a file among the shared code only serves unit tests or the simulator.
 fn is_for_other_tests(path: &str) -> bool {
-    static PATTERN: LazyLock<Regex> = LazyLock::new(|| {
-        let pattern =
-            r"^(crates|src|templates)/.*\b(tests/|tests\.rs$|cases/)|^tests/support/simulator/";
-        Regex::new(pattern).unwrap()
-    });
-    PATTERN.is_match(path)
+    let is_in_product = is_below(path, ["crates", "src", "templates"]);
+    let mut names = path.split('/');
+    let is_unit_test = names
+        .any(|name| ["cases", "tests", "tests.rs", "pom.xml", "pyproject.toml"].contains(&name));
+    (is_in_product && is_unit_test) || is_below(path, ["tests/support/simulator"])
 }
 
 fn list_owned_paths(test: &ClusterTest) -> BTreeSet<String> {
@@ -209,7 +209,7 @@ pub fn a_change_selects_the_tests_that_use_its_files() {
     for shared in ["crates/plan/src/planner.rs", "templates/_lib/new.j2"] {
         assert_eq!(select(shared).len(), list_tests().count(), "{shared}");
     }
-    for unused in ["CHANGELOG.md", "crates/plan/src/tests/mod.rs", "test"] {
+    for unused in ["lab/README.md", "crates/plan/src/tests/mod.rs", "test"] {
         assert_eq!(select(unused), BTreeSet::new(), "{unused}");
     }
 
