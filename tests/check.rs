@@ -9,7 +9,7 @@ use crate::support::harness::skip_unless_root;
 
 pub const TESTS: &[ClusterTest] = cluster_tests!["check", OnThisMachine;
     Long: dependencies "deny.toml",
-    Long: fuzz "fuzz" within 60,
+    Long: fuzz "fuzz",
     Long: lab_script "lab/lab lab/selftest",
     Long: macos "",
     Long: site "scripts/site",

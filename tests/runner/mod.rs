@@ -17,8 +17,6 @@ use crate::support::timeout;
 
 use results::{Outcome, Recorder};
 
-/// The timeout of a test without `within`. It includes the downloads on a new machine.
-pub const DEFAULT_MINUTES: u64 = 30;
 /// How long a test may take to clean up after its timeout.
 const CLEANUP_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -30,7 +28,7 @@ macro_rules! cluster_tests {
             level: $crate::runner::Level::$level,
             name: concat!($group, $("::", stringify!($segment)),+),
             uses: $uses,
-            minutes: [$($minutes,)? $crate::runner::DEFAULT_MINUTES][0],
+            minutes: [$($minutes,)? $crate::runner::Level::$level.default_minutes()][0],
             body: $crate::runner::Body::$body($($segment)::+),
         }),*]
     };
@@ -45,6 +43,16 @@ pub enum Level {
     Lab,
     /// With `--ignored` too, but its name begins with `long::`, which CI skips.
     Long,
+}
+
+impl Level {
+    /// The timeout of a test without `within`. It includes the downloads on a new machine.
+    pub const fn default_minutes(self) -> u64 {
+        match self {
+            Self::Default | Self::Lab => 30,
+            Self::Long => 60,
+        }
+    }
 }
 
 /// A test's function.
