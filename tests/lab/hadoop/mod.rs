@@ -1,4 +1,4 @@
-//! Kafka, HDFS, HBase and Zeppelin together: deployed despite kills, rolled under load, scaled,
+//! Kafka, HDFS, HBase and Zeppelin together: deployed despite kills, rolled under load,
 //! and with hosts replaced or lost. Each test reuses the cluster of the previous one.
 
 pub mod failover;
@@ -69,11 +69,9 @@ pub fn hbase_is_rolled_under_load(lab: &mut Lab) {
     with_stack(lab, roll_hbase_under_load)
 }
 
-/// Region servers and DataNodes are removed and added, memory stays within the plan, and a host is
-/// replaced.
-pub fn the_stack_is_scaled_and_a_host_replaced(lab: &mut Lab) {
+/// Memory stays within the plan, and a host is replaced unless it has the only replica of a file.
+pub fn memory_is_as_planned_and_a_last_replica_is_protected(lab: &mut Lab) {
     with_stack(lab, |lab, cli, path| {
-        scale_under_load(lab, cli, path);
         assert_memory_within_budget(lab, cli, path);
         replace_journal_node_host(lab, cli, path);
     })
@@ -226,34 +224,6 @@ fn roll_hbase_under_load(lab: &mut Lab, cli: &Cli, _: &Path) {
         "the balancer is not as it was"
     );
     assert_eq!(before.trim(), "on");
-}
-
-/// Removes a region server and a DataNode and adds them again, while a client writes. No row or
-/// block may be lost.
-fn scale_under_load(lab: &Lab, cli: &Cli, path: &Path) {
-    start_writer(lab, "pi1", 8_000_000);
-    for (n, was) in [("4", "5"), ("5", "4")] {
-        let args = ["scale", path_str(path), "--yes"];
-        let numbers = ["--datanodes", n, "--regionservers", n];
-        let args = [&args[..], &numbers].concat();
-        let output = run_with_timeout(&mut cli.sdtd(&args), TIMEOUT).assert_success();
-        let took = output.took.as_secs_f64();
-        report_progress(&format!("stack: from {was} of each to {n} in {took:.1} s"));
-        cli.assert_up_to_date(path);
-
-        for unit in ["hbase-regionserver", "hdfs-datanode"] {
-            let script = format!("systemctl is-active -q {unit}");
-            let running = HOSTS
-                .iter()
-                .filter(|host| lab.try_on(host, &script).code == Some(0));
-            assert_eq!(running.count().to_string(), n, "{unit}");
-        }
-    }
-
-    let writer = stop_writer(lab, "pi1");
-    assert!(writer.contains(" failed 0 lost 0 "), "{writer}");
-    run_client(lab, "pi1", "check 0 2000");
-    wait_for_full_replication(lab, "pi1");
 }
 
 /// Checks that the instances on each host use no more memory than the plan's budget.

@@ -125,8 +125,8 @@ jobs:
     wait_until("the table is full", || lab.on("pi2", sum).trim() == "5050");
 }
 
-/// Flink is upgraded, restarted and scaled, a host is replaced, and a failed job is started again.
-pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
+/// Flink is upgraded, and a failed job is started again.
+pub fn a_job_survives_an_upgrade_and_a_failure(lab: &mut Lab) {
     let flink =
         "  flink: { version: 2.2.1, jobmanagers: [pi1, pi2], taskmanagers: 1, heap: 256M }\n";
     let cluster = deploy_flink(lab, &format!("{SMALL_BASE_SERVICES}{flink}"));
@@ -142,23 +142,10 @@ pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
         .assert_success()
         .assert_contains(&["finished"]);
 
-    for command in [
-        "upgrade flink 2.3.0",
-        "scale --taskmanagers 2",
-        "restart --only flink",
-        "scale --taskmanagers 1",
-    ] {
-        cluster.survive(command, "v1", || {
-            assert!(
-                !cluster
-                    .run(command)
-                    .assert_success()
-                    .combined()
-                    .contains("job once")
-            )
-        });
-    }
-    super::replace_first_host(lab, &cluster);
+    cluster.survive("Flink is upgraded", "v1", || {
+        let output = cluster.run("upgrade flink 2.3.0").assert_success();
+        assert!(!output.combined().contains("job once"));
+    });
 
     cluster
         .run("jobs stop copy")

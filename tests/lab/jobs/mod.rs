@@ -150,14 +150,6 @@ impl JobCluster {
     }
 }
 
-/// Kills `pi1`, and replaces it with `pi5` while version `v1` of the job runs.
-fn replace_first_host(lab: &mut Lab, cluster: &JobCluster) {
-    lab.run(&["kill", "pi1"]);
-    cluster.survive("a host is replaced", "v1", || {
-        cluster.run("replace pi1 --with pi5").assert_success()
-    });
-}
-
 /// Kills the main process of a unit; systemd starts it again.
 fn kill_unit(lab: &Lab, host: &str, unit: &str) {
     lab.on(

@@ -79,19 +79,12 @@ pub fn a_job_loses_no_record_through_faults(lab: &mut Lab) {
     cluster.remove_job_and_destroy(lab, "/spark/jobs/copy/state/");
 }
 
-/// Workers restart, Spark 3.5 becomes Spark 4, workers come and go, a host is replaced, and a SQL
-/// file runs once.
-pub fn a_job_survives_upgrade_scale_and_replace(lab: &mut Lab) {
+/// Spark 3.5 becomes Spark 4, and a SQL file runs once.
+pub fn a_job_survives_an_upgrade(lab: &mut Lab) {
     let cluster = deploy_spark(lab, "version: 3.5.10, masters: [pi1, pi2], workers: 2");
-    for command in [
-        "restart --only spark.worker",
-        "upgrade spark 4.3.0",
-        "scale --spark-workers 3",
-        "scale --spark-workers 2",
-    ] {
-        cluster.survive(command, "v1", || cluster.run(command).assert_success());
-    }
-    super::replace_first_host(lab, &cluster);
+    cluster.survive("Spark is upgraded", "v1", || {
+        cluster.run("upgrade spark 4.3.0").assert_success()
+    });
 
     cluster.cli.write(
         "sum.sql",

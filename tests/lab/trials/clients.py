@@ -10,6 +10,7 @@ import base64
 import http.cookiejar
 import itertools
 import json
+import os
 import subprocess
 import sys
 import time
@@ -17,7 +18,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-HOSTS = ["10.77.0.1", "10.77.0.2", "10.77.0.3"]
+HOSTS = [os.environ["FIRST_HOST"], "10.77.0.2", "10.77.0.3"]
 # The trials break the first host, so clients that know a single address use the last one.
 BALANCER = HOSTS[-1]
 FLOATING_ADDRESS = "10.77.0.100"
@@ -29,11 +30,11 @@ COOKIES = http.cookiejar.CookieJar()
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(COOKIES))
 
 
-def request(url, body=None, method=None, **headers):
+def request(url, body=None, method=None, timeout=TIMEOUT, **headers):
     if isinstance(body, dict):
         body, headers = json.dumps(body).encode(), {"Content_Type": "application/json", **headers}
     headers = {name.replace("_", "-"): value for name, value in headers.items()}
-    with OPENER.open(urllib.request.Request(url, body, headers, method=method), timeout=TIMEOUT) as response:
+    with OPENER.open(urllib.request.Request(url, body, headers, method=method), timeout=timeout) as response:
         return response.read()
 
 
@@ -56,7 +57,7 @@ class Kafka(Client):
         import confluent_kafka
 
         self.kafka = confluent_kafka
-        self.producer = confluent_kafka.Producer({**self.settings, "acks": "all", "message.timeout.ms": 1000 * TIMEOUT, "linger.ms": 0})
+        self.producer = confluent_kafka.Producer({**self.settings, "enable.idempotence": True, "message.timeout.ms": 1000 * TIMEOUT, "linger.ms": 0})
 
     def create(self):
         from confluent_kafka.admin import AdminClient, NewTopic
@@ -105,7 +106,7 @@ class PostgreSQL(Client):
         login = {"user": "app", "dbname": "app", "password": self.password, "connect_timeout": 5, "tcp_user_timeout": 1000 * TIMEOUT}
         with psycopg.connect(host=host, port=port, **login) as database:
             cursor = database.execute(statement)
-            return {number for (number,) in cursor} if cursor.description else None
+            return [number for (number,) in cursor] if cursor.description else None
 
     def create(self):
         self.execute(f"create table if not exists {NAME} (n int)")
@@ -114,7 +115,7 @@ class PostgreSQL(Client):
         self.execute(f"insert into {NAME} values ({number})")
 
     def read(self):
-        return set.intersection(*(self.execute(f"select n from {NAME}", host, 5432) for host in HOSTS[:2]))
+        return set.intersection(*(set(self.execute(f"select n from {NAME}", host, 5432)) for host in HOSTS[:2]))
 
 
 class Connect(Kafka):
@@ -214,14 +215,14 @@ class Hdfs(Client):
 
 
 class HBase(Client):
-    """Goes through the REST servers, and turns to the next one after a failure."""
+    """Goes through the REST servers, and turns to the next one after a failure. They retry while a region moves."""
 
     servers = itertools.cycle([HOSTS[0], HOSTS[2]])
     server = next(servers)
 
     def request(self, path, *arguments, **headers):
         try:
-            return request(f"http://{self.server}:16080/{SERVICE}-{NAME}/{path}", *arguments, Accept="application/json", **headers)
+            return request(f"http://{self.server}:16080/{SERVICE}-{NAME}/{path}", *arguments, timeout=60, Accept="application/json", **headers)
         except OSError:
             self.server = next(self.servers)
             raise

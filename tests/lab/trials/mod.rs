@@ -6,6 +6,7 @@
 //!
 //! `cases/` has faults of single services, as scripts that run against the stack `pipelines`.
 
+mod journey;
 mod subjects;
 pub mod table;
 
@@ -72,7 +73,11 @@ macro_rules! stack_trials {
             }
 
             pub fn missed_deploy(lab: &mut Lab) {
-                Trial::begin(lab, &STACK).miss_deploy();
+                Trial::begin(lab, &STACK).miss_deploy().end();
+            }
+
+            pub fn journey(lab: &mut Lab) {
+                Trial::begin(lab, &STACK).make_journey();
             }
         }
     )*};
@@ -219,6 +224,8 @@ struct Trial<'a> {
     lab: &'a mut Lab,
     cli: Cli,
     stack: &'static Stack,
+    /// The victim, or the host that has replaced it.
+    first_host: &'static str,
 }
 
 impl<'a> Trial<'a> {
@@ -227,7 +234,12 @@ impl<'a> Trial<'a> {
         let is_deployed = lab.has_cluster(stack.name);
         lab.mark_changed();
         let cli = Cli::new();
-        let trial = Self { lab, cli, stack };
+        let trial = Self {
+            lab,
+            cli,
+            stack,
+            first_host: VICTIM,
+        };
         trial.write_files(0);
         if !is_deployed {
             trial
@@ -314,14 +326,23 @@ impl<'a> Trial<'a> {
             "exec {:?} {program:?} {action} {client} {round}",
             *PYTHON
         ));
+        command.env("FIRST_HOST", address(self.first_host));
         if self.stack.name != "lone" {
             command.env("PYTHONPATH", install_libraries());
         }
         command
     }
 
-    /// Starts the clients one after another, each once the one before has written.
+    fn read_numbers(&self, subject: &Subject, round: u32) -> CommandOutput {
+        run_with_timeout(&mut self.client("read", subject, round), 300)
+    }
+
     fn start_writers(&self) -> Vec<Writer> {
+        self.start_writers_of(self.stack.subjects)
+    }
+
+    /// Starts the clients one after another, each once the one before has written.
+    fn start_writers_of(&self, subjects: &[Subject]) -> Vec<Writer> {
         static LAST_ROUND: AtomicU32 = AtomicU32::new(0);
         let round = LAST_ROUND.fetch_add(1, Ordering::Relaxed) + 1;
         let start = |subject: &Subject| {
@@ -333,7 +354,7 @@ impl<'a> Trial<'a> {
             writer.wait_for_writes(0);
             writer
         };
-        self.stack.subjects.iter().map(start).collect()
+        subjects.iter().map(start).collect()
     }
 
     /// Stops the clients, and waits until each service has all that it acknowledged. After a power
@@ -347,7 +368,7 @@ impl<'a> Trial<'a> {
             let max_lost = if is_announced { subject.max_lost } else { 0 };
             let what = format!("{} has all that it acknowledged", subject.service);
             let lost = wait_for(&what, RECOVERY_TIMEOUT, || {
-                let output = run_with_timeout(&mut self.client("read", &subject, round), 300);
+                let output = self.read_numbers(&subject, round);
                 let lost: Vec<_> = (&acknowledged - &parse_numbers(&output.stdout))
                     .into_iter()
                     .collect();
@@ -489,7 +510,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The first host is off during a deploy, and comes back.
-    fn miss_deploy(self) {
+    fn miss_deploy(self) -> Self {
         let writers = self.start_writers();
         self.lab.run(&["kill", VICTIM]);
         wait_until_clients_go_on(&writers);
@@ -511,5 +532,10 @@ impl<'a> Trial<'a> {
         self.run("sdtd deploy --yes --patience 3").assert_success();
         assert!(self.wait_until_green()["unfinished"].is_null());
         self.check_writes(writers, "");
+
+        // The next trial expects the first version.
+        self.write_files(0);
+        self.run("sdtd deploy --yes --patience 3").assert_success();
+        self
     }
 }

@@ -22,6 +22,14 @@ pub struct Subject {
     pub damage: Result<&'static str, &'static str>,
     /// How data stop flowing while all processes live, or why none flow.
     pub stall: Result<Stall, &'static str>,
+    /// How many members the role has, or why the service makes no journey.
+    pub members: Result<u32, &'static str>,
+    /// Whether no write fails while members restart, join and leave.
+    pub hides_changes: bool,
+    /// For how long writes may pause in the journey, on a machine that does nothing else.
+    pub max_pause_ms: Option<u64>,
+    /// Whether each number is stored once, also after faults.
+    pub is_exactly_once: bool,
 }
 
 /// A fault that stops a service's data.
@@ -44,17 +52,22 @@ const fn subject(service: &'static str, title: &'static str, role: &'static str)
         single: None,
         damage: Err("has no data of its own"),
         stall: Err("no data flow through it"),
+        members: Err("only its host is replaced"),
+        hides_changes: false,
+        max_pause_ms: None,
+        is_exactly_once: false,
     }
 }
 
 /// A DataNode syncs a block and its checksums one after the other. After a cut between the two, it
 /// drops the last chunk of 512 bytes, with the acknowledged entries of HBase's WAL in it.
 const MAX_ROWS_PER_CHUNK: usize = 6;
-const ONE_COPY: &str = "files have one copy, which only a backup brings back";
+pub const ONE_COPY: &str = "files have one copy, which only a backup brings back";
 const NO_POINTS: Stall = Stall::Drop("meta skuid sdtd-telegraf ip saddr 10.77.0.1 tcp dport 9092");
 const NO_APP: Stall = Stall::Drop("meta skuid haproxy tcp dport 8000");
 
 const KAFKA: Subject = Subject {
+    members: Err("has journeys of its own"),
     wave: 1,
     max_lost: usize::MAX,
     damage: Ok("zero /var/lib/kafka/*/*-offset-checkpoint"),
@@ -105,6 +118,8 @@ pub const PIPELINES: &[Subject] = &[
     Subject {
         damage: Err("its state is in Kafka"),
         stall: Ok(Stall::Drop("meta skuid connect tcp dport 5432")),
+        members: Ok(2),
+        is_exactly_once: true,
         ..subject("connect", "Kafka Connect", "worker")
     },
     Subject {
@@ -117,12 +132,15 @@ pub const PIPELINES: &[Subject] = &[
         wave: 2,
         damage: Ok("zero /var/lib/zookeeper/server/version-2/currentEpoch"),
         stall: Ok(Stall::Drop("tcp dport { 2888, 3888 }")),
+        members: Err("has journeys of its own"),
         ..subject("zookeeper", "ZooKeeper", "server")
     },
     Subject {
         wave: 1,
         damage: Ok("zero /var/lib/sdtd-postgresql/server/main/global/pg_control"),
         stall: Ok(Stall::Drop("meta skuid postgresql tcp dport 5432")),
+        members: Ok(2),
+        max_pause_ms: Some(30_000),
         ..subject("postgresql", "PostgreSQL", "server")
     },
     KAFKA,
@@ -146,12 +164,15 @@ pub const STORES: &[Subject] = &[
             "sdtd shell hdfs -- hdfs dfsadmin -safemode enter",
             "sdtd shell hdfs -- hdfs dfsadmin -safemode leave",
         )),
+        members: Ok(3),
         ..subject("hdfs", "HDFS", "datanode")
     },
     Subject {
         max_lost: MAX_ROWS_PER_CHUNK,
         damage: Err("its data are in HDFS"),
         stall: Ok(STUCK_REGION),
+        members: Ok(2),
+        hides_changes: true,
         ..subject("hbase", "HBase", "regionserver")
     },
     Subject {
@@ -164,6 +185,9 @@ pub const STORES: &[Subject] = &[
     Subject {
         damage: Ok("zero $(find /var/lib/cassandra/server/data/system -name '*.db' -size +0)"),
         stall: Ok(Stall::Drop("tcp dport 7000")),
+        members: Ok(3),
+        hides_changes: true,
+        max_pause_ms: Some(10_000),
         ..subject("cassandra", "Cassandra", "server")
     },
 ];
@@ -172,11 +196,14 @@ pub const JOBS: &[Subject] = &[
     Subject {
         damage: Err("its state is in HDFS"),
         stall: Ok(Stall::Drop("meta skuid flink tcp dport 9092")),
+        members: Ok(2),
+        is_exactly_once: true,
         ..subject("flink", "Flink", "taskmanager")
     },
     Subject {
         damage: Err("its state is in HDFS"),
         stall: Ok(Stall::Drop("meta skuid spark tcp dport 9092")),
+        members: Ok(2),
         ..subject("spark", "Spark", "worker")
     },
     Subject {

@@ -5,7 +5,7 @@ use crate::runner::results::{Outcome, Results};
 use super::subjects::Subject;
 use super::{STACKS, Stack};
 
-pub const HEADER: &str = "| service | power cut | damaged member | frozen member | missed deploy | stalled data |\n|---|---|---|---|---|---|\n";
+pub const HEADER: &str = "| service | power cut | damaged member | frozen member | missed deploy | stalled data | journey |\n|---|---|---|---|---|---|---|\n";
 
 pub fn format_rows(results: &Results) -> String {
     let mut rows = Vec::new();
@@ -44,6 +44,7 @@ fn format_row(stack: &Stack, subject: &Subject, results: &Results) -> String {
         cell("frozen_member", None, without_first),
         cell("missed_deploy", None, without_first),
         cell("stalled_data", subject.stall.err(), "passes"),
+        cell("journey", subject.members.err(), "passes"),
     ];
     format!("| {} | {} |\n", subject.title, cells.join(" | "))
 }
