@@ -15,8 +15,12 @@ use sdtd_model::event::Event;
 use sdtd_model::format::list_written_forms;
 use sdtd_model::secret::{SECRET_MASK, is_secret_key, mask_all};
 
-/// Secrets shorter than this are not masked, since they would match parts of ordinary words.
-const MIN_SECRET_LENGTH: usize = 4;
+/// A shorter secret is masked only as a whole word, since it would match parts of ordinary words.
+const MIN_PART_LENGTH: usize = 4;
+/// A shorter number is not masked: it would hide counts, and be guessed from that.
+const MIN_NUMBER_LENGTH: usize = 3;
+/// The characters that the URL encoders of Python, Java and JavaScript leave as they are.
+const URL_SAFE_SETS: [&str; 4] = ["-._~", "-._~/", "-._*", "-._~!*'()"];
 
 /// The JSON fields that are not masked: names and format tags, without which a log can't be parsed.
 const UNMASKED_FIELDS: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
@@ -25,8 +29,7 @@ const UNMASKED_FIELDS: [&str; 5] = ["event", "outcome", "host", "instance", "v"]
 /// opened.
 static HIDDEN_EVERYWHERE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// Masks these secrets in all output from now on, also in open outputs. Ignores those below 4
-/// characters.
+/// Masks these secrets in all output from now on, also in open outputs.
 pub fn hide_secrets(secrets: Vec<String>) {
     lock_hidden_secrets().extend(SecretMask::new(secrets).needles);
 }
@@ -54,19 +57,21 @@ impl std::fmt::Debug for SecretMask {
 }
 
 impl SecretMask {
-    /// Creates a mask for secrets and for each of their lines, also in escaped forms. Ignores those
-    /// below 4 characters.
+    /// Creates a mask for secrets and for each of their lines, also in escaped forms.
     #[must_use]
     pub fn new(secrets: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let mut needles = Vec::new();
         for secret in secrets {
             let secret = secret.as_ref();
-            for part in std::iter::once(secret).chain(secret.lines()).map(str::trim) {
+            let lines = secret.lines().filter(|line| !is_short(line.trim()));
+            for part in std::iter::once(secret).chain(lines).map(str::trim) {
                 let mut forms = vec![
                     part.to_owned(),
                     super::style::remove_control_characters(part),
                 ];
                 forms.extend(list_written_forms(part));
+                forms.extend(list_url_encodings(part));
+                forms.extend(list_misread_forms(part));
 
                 // A line of a file can be escaped once more, as part of an event or a log's field.
                 for form in forms {
@@ -74,7 +79,7 @@ impl SecretMask {
                 }
             }
         }
-        needles.retain(|needle| needle.chars().count() >= MIN_SECRET_LENGTH);
+        needles.retain(|needle| is_distinctive(needle));
         needles.sort();
         needles.dedup();
         Self { needles }
@@ -93,7 +98,11 @@ impl SecretMask {
         // Longest first: masking a secret inside a longer one would leave the rest of that visible.
         found.sort_by_key(|needle| std::cmp::Reverse(needle.len()));
         for needle in found {
-            masked = masked.replace(needle, SECRET_MASK);
+            masked = if is_short(needle) {
+                mask_word(&masked, needle)
+            } else {
+                masked.replace(needle, SECRET_MASK)
+            };
         }
         masked
     }
@@ -166,6 +175,77 @@ impl SecretMask {
     }
 }
 
+fn is_short(text: &str) -> bool {
+    text.chars().count() < MIN_PART_LENGTH
+}
+
+/// Whether a mask for a text would leave ordinary numbers and punctuation alone.
+fn is_distinctive(text: &str) -> bool {
+    !is_short(text)
+        || text.contains(char::is_alphabetic)
+        || text.len() >= MIN_NUMBER_LENGTH && text.contains(char::is_numeric)
+}
+
+/// Masks a word where it is no part of a longer word, a name, a version or a path.
+fn mask_word(text: &str, word: &str) -> String {
+    let continues_word = |chars: &mut dyn Iterator<Item = char>| match chars.next() {
+        Some('.' | '-' | '_' | '/') => chars.next().is_some_and(char::is_alphanumeric),
+        next => next.is_some_and(char::is_alphanumeric),
+    };
+    let mut masked = text.to_owned();
+    for (start, _) in text.rmatch_indices(word) {
+        let end = start + word.len();
+        if !continues_word(&mut text[..start].chars().rev())
+            && !continues_word(&mut text[end..].chars())
+        {
+            masked.replace_range(start..end, SECRET_MASK);
+        }
+    }
+    masked
+}
+
+/// Lists a text as programs write it into a URL (percent-encoding).
+fn list_url_encodings(text: &str) -> Vec<String> {
+    let mut forms = Vec::new();
+    for safe in URL_SAFE_SETS {
+        for is_upper_case in [true, false] {
+            let encode = |byte: u8| match char::from(byte) {
+                plain if plain.is_ascii_alphanumeric() || safe.contains(plain) => plain.to_string(),
+                _ if is_upper_case => format!("%{byte:02X}"),
+                _ => format!("%{byte:02x}"),
+            };
+            let encoded: String = text.bytes().map(encode).collect();
+            forms.extend([encoded.replace("%20", "+"), encoded]);
+        }
+    }
+    forms
+}
+
+/// Lists a text as programs write it that do not use UTF-8, or that escape all but ASCII.
+fn list_misread_forms(text: &str) -> Vec<String> {
+    let replacements: [fn(char) -> String; 8] = [
+        |_| "?".to_owned(),
+        |c| "?".repeat(c.len_utf8()),
+        |_| char::REPLACEMENT_CHARACTER.to_string(),
+        |c| char::REPLACEMENT_CHARACTER.to_string().repeat(c.len_utf8()),
+        |c| c.to_string().bytes().map(char::from).collect(),
+        |c| c.to_string().as_bytes().escape_ascii().to_string(),
+        |c| format!("\\x{:02x}", u32::from(c)),
+        |c| format!("\\u{:04x}", u32::from(c)),
+    ];
+    let rewrite = |replace: fn(char) -> String| {
+        let parts = text.chars().map(|c| {
+            if c.is_ascii() {
+                c.to_string()
+            } else {
+                replace(c)
+            }
+        });
+        parts.collect()
+    };
+    replacements.map(rewrite).into()
+}
+
 /// Escapes a text as in a JSON string, without the quotes around it.
 fn escape_json(text: &str) -> String {
     let quoted = Value::from(text).to_string();
@@ -188,12 +268,40 @@ mod tests {
 
     #[test]
     fn longest_secret_is_masked_first() {
-        let secrets = SecretMask::new(["hunter2", "hunter2-and-more", "abc", ""]);
+        let secrets = SecretMask::new(["hunter2", "hunter2-and-more", ""]);
         assert_eq!(
             secrets.mask_text("a=hunter2-and-more b=hunter2 abc"),
             "a=•••• b=•••• abc"
         );
         assert_eq!(format!("{secrets:?}"), "Secrets { count: 2 }");
+    }
+
+    #[test]
+    fn a_short_secret_is_masked_as_a_whole_word() {
+        let secrets = SecretMask::new(["abc", "123", "3"]);
+        assert_eq!(
+            secrets.mask_text("login abc. db://me:123@host abcd /srv/abc/x 10.0.0.123, 3 brokers"),
+            "login ••••. db://me:••••@host abcd /srv/abc/x 10.0.0.123, 3 brokers"
+        );
+    }
+
+    #[test]
+    fn a_secret_is_masked_in_urls_and_in_other_encodings() {
+        let secrets = SecretMask::new(["été à/Paris!"]);
+        for written in [
+            "%C3%A9t%C3%A9%20%C3%A0%2FParis%21",
+            "%C3%A9t%C3%A9+%C3%A0%2FParis%21",
+            "%c3%a9t%c3%a9%20%c3%a0%2fParis!",
+            "%C3%A9t%C3%A9%20%C3%A0/Paris%21",
+            "?t? ?/Paris!",
+            "??t?? ??/Paris!",
+            "\u{fffd}t\u{fffd} \u{fffd}/Paris!",
+            "Ã©tÃ© Ã\u{a0}/Paris!",
+            r"\xc3\xa9t\xc3\xa9 \xc3\xa0/Paris!",
+            r"\u00e9t\u00e9 \u00e0/Paris!",
+        ] {
+            assert_eq!(secrets.mask_text(&format!("<{written}>")), "<••••>");
+        }
     }
 
     #[test]
