@@ -11,12 +11,15 @@ use sdtd_driver::messaging::QueuedMessage;
 const CHUNK_BYTES: usize = 64 << 10;
 /// The number of messages at which a chunk is handed over.
 const CHUNK_MESSAGES: usize = 1000;
+/// For how long a paced message waits for others. Each batch costs each replica a sync.
+const DEFAULT_LINGER: Duration = Duration::from_millis(250);
 
 /// Paces messages and sends them to a producer in chunks. It blocks, so it needs a thread of its
 /// own.
 pub struct MessageFeeder {
     sender: mpsc::Sender<Vec<QueuedMessage>>,
     messages_per_s: Option<f64>,
+    linger: Duration,
     started: Instant,
     scheduled: u64,
     chunk: Vec<QueuedMessage>,
@@ -31,10 +34,20 @@ impl MessageFeeder {
         Self {
             sender,
             messages_per_s,
+            linger: DEFAULT_LINGER,
             started: Instant::now(),
             scheduled: 0,
             chunk: Vec::new(),
             chunk_bytes: 0,
+        }
+    }
+
+    /// Sends each message as soon as it is due, for a measurement of latency.
+    #[must_use]
+    pub fn without_linger(self) -> Self {
+        Self {
+            linger: Duration::ZERO,
+            ..self
         }
     }
 
@@ -50,12 +63,18 @@ impl MessageFeeder {
         }
     }
 
-    /// Sends the collected messages and sleeps if the next message is not due yet; returns its due
-    /// time.
+    /// Sleeps if the next message is not due yet, and returns its due time. The collected messages
+    /// are sent first, unless that one comes soon enough to join them.
     pub fn wait_until_due(&mut self) -> Instant {
         let due = self.next_due();
         if self.messages_per_s.is_some() && due > Instant::now() {
-            self.flush();
+            if self
+                .chunk
+                .first()
+                .is_some_and(|first| due >= first.due + self.linger)
+            {
+                self.flush();
+            }
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
         }
         due
@@ -114,5 +133,21 @@ mod tests {
                 content: Default::default(),
             });
         }
+    }
+
+    #[test]
+    fn paced_messages_are_sent_in_batches() {
+        let (sender, mut receiver) = mpsc::channel(20);
+        let mut feeder = MessageFeeder::new(sender, Some(100.0));
+        for _ in 0..20 {
+            let due = feeder.wait_until_due();
+            feeder.push(QueuedMessage {
+                partition: None,
+                due,
+                content: Default::default(),
+            });
+        }
+        feeder.flush();
+        assert_eq!(receiver.try_recv().unwrap().len(), 20);
     }
 }

@@ -36,7 +36,8 @@ def main():
     rate = parser.parse_args().rate
 
     # With idempotence, a tweet that is sent again after a broker's death is stored only once.
-    producer = Producer({"bootstrap.servers": os.environ["KAFKA"], "enable.idempotence": True})
+    # Each batch costs the brokers a sync, so tweets wait a second for each other.
+    producer = Producer({"bootstrap.servers": os.environ["KAFKA"], "enable.idempotence": True, "linger.ms": 1000})
     while True:
         tweet = invent_tweet()
         producer.produce("tweets", json.dumps(tweet), key=tweet["id"], on_delivery=report_loss)

@@ -40,8 +40,8 @@ def fetch_stations(key):
 
 def main():
     key = os.environ.get("JCDECAUX_KEY")
-    # Without a time limit for messages, the producer tries until Kafka has them.
-    producer = Producer({"bootstrap.servers": os.environ["KAFKA"], "enable.idempotence": True, "message.timeout.ms": 0})
+    # Without a time limit for messages, the producer tries until Kafka has them. `linger.ms` collects them into batches.
+    producer = Producer({"bootstrap.servers": os.environ["KAFKA"], "enable.idempotence": True, "message.timeout.ms": 0, "linger.ms": 250})
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     sent = {}
     while True:

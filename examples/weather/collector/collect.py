@@ -24,7 +24,9 @@ class Sender:
         self.failures = 0
         # An idempotent producer waits for all replicas in sync, and its retries write nothing twice.
         # The short timeout makes it leave a broker whose host has died.
-        self._producer = Producer({"bootstrap.servers": os.environ["KAFKA"], "enable.idempotence": True, "socket.timeout.ms": 10000})
+        # `linger.ms` collects observations into batches, each of which costs the brokers one sync.
+        settings = {"enable.idempotence": True, "socket.timeout.ms": 10000, "linger.ms": 100}
+        self._producer = Producer({"bootstrap.servers": os.environ["KAFKA"], **settings})
 
     def send(self, observation):
         self._producer.produce(self.topic, json.dumps(observation), key=observation["city"], on_delivery=self._count_failure)

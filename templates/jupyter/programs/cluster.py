@@ -77,10 +77,10 @@ def spark_kafka_options() -> dict[str, str]:
 
 
 def kafka_producer() -> confluent_kafka.Producer:
-    """Returns a producer."""
+    """Returns a producer that sends batches, since each costs the brokers a sync."""
     import confluent_kafka
 
-    return confluent_kafka.Producer(kafka_settings())
+    return confluent_kafka.Producer({**kafka_settings(), "linger.ms": 100})
 
 
 def kafka_consumer(*topics: str, group: str | None = None, start: str = "earliest") -> confluent_kafka.Consumer:
@@ -112,13 +112,17 @@ def postgresql() -> psycopg.Connection[tuple[Any, ...]]:
 
 
 def cassandra(keyspace: str | None = None) -> Any:
-    """Returns a session of Cassandra's driver."""
+    """Returns a session of Cassandra's driver. It reads and writes with QUORUM, so each read has all earlier writes."""
+    from cassandra import ConsistencyLevel
     from cassandra.auth import PlainTextAuthProvider
     from cassandra.cluster import Cluster
 
     settings = _settings_of("cassandra")
     login = PlainTextAuthProvider("admin", settings["password"])
-    return Cluster(settings["hosts"], port=settings["port"], auth_provider=login).connect(keyspace)
+    session = Cluster(settings["hosts"], port=settings["port"], auth_provider=login).connect(keyspace)
+    # With an execution profile instead, the driver would refuse `session.row_factory = …`, which tutorials use.
+    session.default_consistency_level = ConsistencyLevel.QUORUM
+    return session
 
 
 def hdfs() -> Any:

@@ -321,7 +321,8 @@ fn generate_messages(
     let mut feeder = MessageFeeder::new(
         sender,
         step.bytes_per_s.map(|rate| rate / payloads.mean_size()),
-    );
+    )
+    .without_linger();
     let end = start + step.duration;
     let mut bytes = 0;
     for (value, partition) in payloads.0.iter().cycle().zip(partitions.cycle()) {
