@@ -141,7 +141,7 @@ roles:
       sole_copies_hook: hooks/sole-copies.sh
       may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }]
     power_cut_loss: >-
-      {% if config.commitlog_sync | default('periodic') == 'periodic' %}the writes of the last
+      {% if config.commitlog_sync | default('periodic' if 'commitlog_sync_period' in config else 'batch') == 'periodic' %}the writes of the last
       {{ config.commitlog_sync_period | default('2 seconds') }} before it{% endif %}
     files:
       - { template: files/cassandra.yaml.j2, path: "{{ paths.config }}/cassandra.yaml" }

@@ -469,7 +469,7 @@ roles:
     # A topic's own `flush.messages` and `flush.ms` count more than the brokers' settings.
     power_cut_loss: &unsynced |-
       {% set interval_ms = config['log.flush.interval.ms'] | default(2000) | int %}
-      {% set max_messages = config['log.flush.interval.messages'] | default(0) | int %}
+      {% set max_messages = config['log.flush.interval.messages'] | default(1) | int %}
       {% set is_everywhere = not is_minority and max_messages != 1 %}
       {% set found = namespace(topics=[], longest_ms=interval_ms if is_everywhere else 0) %}
       {% for name, topic in topics | items if topic.config['flush.messages'] | default(max_messages) | int != 1

@@ -71,7 +71,7 @@ roles:
       {% endfor %}
     # After Kafka has lost the end of a partition, new messages get offsets that the groups have committed already.
     power_cut_loss: >-
-      {% set interval = services.kafka.config['log.flush.interval.messages'] | default(0) -%}
+      {% set interval = services.kafka.config['log.flush.interval.messages'] | default(1) -%}
       {% for topic in service.topics if (topics[topic].config['flush.messages'] | default(interval) if topic in topics else interval) | int != 1 -%}
       {{ 'the first messages after it, as many as Kafka has lost' if loop.first }}{% endfor %}
     run:

@@ -3,6 +3,18 @@
 import importlib
 import sys
 from pathlib import Path
+from typing import Any
+
+
+def default_to_quorum(cqlsh: Any) -> None:
+    """cqlsh has no option for its first consistency level, ONE, with which a read can miss an acknowledged write."""
+    initialize = cqlsh.Shell.__init__
+
+    def initialize_with_quorum(shell: Any, *arguments: Any, **options: Any) -> None:
+        initialize(shell, *arguments, **options)
+        shell.consistency_level = cqlsh.cassandra.ConsistencyLevel.QUORUM
+
+    cqlsh.Shell.__init__ = initialize_with_quorum
 
 
 def main() -> None:
@@ -16,7 +28,9 @@ def main() -> None:
 
     # cqlsh warns on standard output of any patch release but the one that it was built for.
     vars(importlib.import_module("cqlshlib.serverversion"))["version"] = server_version
-    importlib.import_module("cqlshlib.cqlshmain").main(arguments, "")
+    cqlsh = importlib.import_module("cqlshlib.cqlshmain")
+    default_to_quorum(cqlsh)
+    cqlsh.main(arguments, "")
 
 
 if __name__ == "__main__":
