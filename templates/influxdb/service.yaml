@@ -36,13 +36,13 @@ settings:
 references:
   user: admin
   password: "{{ services.influxdb.settings.password }}"
-  # The load balancer on the app's host, or else the first one. Without a load balancer, the first server.
+  # For queries only. The load balancer on the app's host, or else the first one. Without a load balancer, the first server.
   url: >-
     {% if services.haproxy is defined -%}
     {% set balancer = (services.haproxy.proxy | selectattr("host_name", "eq", host.name) | list or services.haproxy.proxy) | first -%}
     {{ "https" if security.is_closed else "http" }}://{{ balancer.address }}:
     {{- (endpoints | selectattr("title", "eq", "influxdb-queries") | first).listen_port }}
-    {%- else %}http://{{ services.influxdb.server[0].at.http }}{% endif %}
+    {%- else %}http://{{ services.influxdb.server[0].at.state }}{% endif %}
   servers: "{% for server in services.influxdb.server %}http://{{ server.at.http }}{{ '' if loop.last else ',' }}{% endfor %}"
 shell:
   command: influx
@@ -52,18 +52,18 @@ backup: { hook: hooks/backup.sh, layout: copies, restore_by: rehearsal, table_se
 security:
   exposure:
     http: "{{ 'read counters' if security.is_closed else 'read and delete all data' }}"
-    state: run health checks
+    state: "{{ 'run health checks' if security.is_closed else 'read all data' }}"
     backup: copy and replace all data
   local_ports: [backup]
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
-    # `backup` is only open to the host itself. control.py listens on `state`.
+    # `backup` is only open to the host itself. control.py listens on `state`, and passes queries on.
     ports: { http: 8086, state: 8087, backup: 8088 }
     addresses: { queries: { port: http, scheme: http } }
     endpoints:
       # One server gets all queries, so that a chart does not jump between two servers whose data are a second apart.
-      queries: { port: http, balancer_port: 8186, balance: single, check: { http: { port: state, path: /preferred } } }
+      queries: { port: state, balancer_port: 8186, balance: single, check: { http: { port: state, path: /preferred } } }
     # The cache holds the points that are not in compressed files yet. control.py needs 20 MB.
     memory: { cache: { percent: 4, min: 32, max: 1024 }, overhead: 120 }
     data:
@@ -80,6 +80,7 @@ roles:
       - { template: files/control.json.j2, path: "{{ paths.config }}/control.json", mode: "0600", on_change: reload, change_warnings: files/warnings.j2 }
       - { template: programs/influxdb_control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
       - { template: programs/influxdb_files.py, path: "{{ paths.config }}/influxdb_files.py" }
+      - { template: programs/influxdb_queries.py, path: "{{ paths.config }}/influxdb_queries.py" }
       - { template: programs/influxdb_backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
       - { template: _lib/programs/backup_report.py, path: "{{ paths.config }}/backup_report.py", on_change: nothing }
     run:

@@ -15,7 +15,7 @@ These paths answer 200 for yes, and else 503 with the reason. Only the measureme
 /preferred  It is complete, or it is current and no other server is complete. The load balancer asks this.
 /accepting  It has not dropped points lately.
 
-/version has the version of InfluxDB, which itself tells it only after a login.
+/version has the version of InfluxDB, which itself tells it only after a login. /query and /ping lead to InfluxDB, for reading only.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn
 
+import influxdb_queries
 from influxdb_files import find_closed_shards, find_damaged_files, prepare_start
 
 Settings = dict[str, Any]
@@ -348,6 +349,10 @@ class StateHandler(http.server.BaseHTTPRequestHandler):
     timeout = 5
 
     def do_GET(self) -> None:
+        if urllib.parse.urlsplit(self.path).path in influxdb_queries.PATHS:
+            # A client may take its time for a large response.
+            self.connection.settimeout(300)
+            return influxdb_queries.forward(self, read_settings()["address"])
         obstacle = self.server.find_obstacle(self.path)
         text = f"the server {obstacle or self.server.state}"
         if not obstacle and self.path == "/version":
@@ -356,6 +361,8 @@ class StateHandler(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
         self.wfile.write(f"{text}\n".encode())
+
+    do_HEAD = do_POST = do_GET
 
     def log_message(self, *arguments: object) -> None:
         """Keeps the checks out of the log."""

@@ -12,6 +12,7 @@ from backup_report import Selection
 from influxdb_backup import DumpLoad, format_points, parse_seconds, quote
 from influxdb_control import BEHIND, CURRENT, STARTING, DropWatch, QueryError, choose_shard_days, find_missing_points, next_state
 from influxdb_files import find_damaged_files, prepare_start
+from influxdb_queries import is_read_only
 
 
 @pytest.mark.parametrize(("duration", "seconds"), [("0s", 0), ("1m30s", 90), ("168h0m0s", 604800)])
@@ -135,3 +136,31 @@ def test_neither_a_duration_nor_a_name_becomes_a_statement(monkeypatch: pytest.M
     assert restore({"database": "d", "policies": {"p": ["0s", "1h; DROP DATABASE live; --", True]}}, monkeypatch) == []
     assert "no valid duration" in capsys.readouterr().err
     assert quote('a"\n\\', "b") == r'"a\"\n\\"."b"'
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT mean(n) FROM m WHERE room =~ /^a|b$/ AND state = 'delete'; show databases;",
+        """select "into" from m where note = 'a; drop it into the bin'""",
+    ],
+)
+def test_queries_that_read_are_passed_on(query: str) -> None:
+    assert is_read_only(query)
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "DELETE FROM m",
+        "show databases;drop database d",
+        "SELECT * INTO other FROM m",
+        "SELECT n + 1into other FROM m",
+        "/* select */ DROP DATABASE d",
+        "SELECT n FROM m WHERE a =~ /'/; DROP DATABASE d; SELECT n FROM m WHERE a =~ /'/",
+        "SELECT n FROM m -- '\n; DROP DATABASE d -- '",
+        r"SELECT n FROM m WHERE a = '\''; DROP DATABASE d; SELECT n FROM m WHERE a = ''",
+    ],
+)
+def test_no_change_hides_in_a_query(query: str) -> None:
+    assert not is_read_only(query)
