@@ -134,7 +134,7 @@ roles:
       - { template: files/METADATA, path: "{{ paths.config }}/python/sdtd_masking-1.dist-info/METADATA" }
       - &dags { template: files/dags-source.j2, path: "{{ paths.config }}/dags-source", on_change: reload }
       - { template: _lib/spark-submit.sh.j2, path: "{{ paths.config ~ '/spark/bin/spark-submit' if service.spark }}", mode: "0755", on_change: nothing }
-      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/spark/conf/spark-defaults.conf' if service.spark }}", on_change: nothing }
+      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/spark/conf/spark-defaults.conf' if service.spark }}", mode: "0600", on_change: nothing }
       - { template: _lib/programs/SparkSessionWatch.java, path: "{{ paths.config ~ '/spark/conf/SparkSessionWatch.java' if service.spark }}", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config ~ '/spark/conf/jvm.options' if service.spark }}", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config ~ '/spark/conf/log4j2.properties' if service.spark }}", on_change: nothing }

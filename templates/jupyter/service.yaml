@@ -55,7 +55,7 @@ roles:
       - { template: programs/cluster.py, path: "{{ paths.config }}/python/cluster.py", on_change: nothing }
       - { template: files/kernel.json.j2, path: "{{ paths.config }}/share/kernels/python3/kernel.json", on_change: nothing }
       - { template: _lib/spark-submit.sh.j2, path: "{{ paths.config ~ '/spark/bin/spark-submit' if service.spark }}", mode: "0755", on_change: nothing }
-      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/spark/conf/spark-defaults.conf' if service.spark }}", on_change: nothing }
+      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/spark/conf/spark-defaults.conf' if service.spark }}", mode: "0600", on_change: nothing }
       - { template: _lib/programs/SparkSessionWatch.java, path: "{{ paths.config ~ '/spark/conf/SparkSessionWatch.java' if service.spark }}", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config ~ '/spark/conf/jvm.options' if service.spark }}", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config ~ '/spark/conf/log4j2.properties' if service.spark }}", on_change: nothing }

@@ -50,7 +50,7 @@ settings:
     default_with: { hdfs: hdfs }
     fixed: true
   standby: { type: boolean, help: whether there are several masters, default: false, true_if_several: masters }
-  password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy" }
+  password: { type: secret, help: "the password of the user `admin` for the pages behind HAProxy; on local hosts also `spark.authenticate.secret`" }
   python:
     type: boolean
     help: "whether jobs can be Python files; this installs Python and PySpark on Spark's hosts"
@@ -162,13 +162,15 @@ roles:
         check: &leader { http: { port: master-http, path: /json/status, pattern: '"status" : "(ALIVE)"' } }
     memory: { heap: { percent: 5, min: 128, max: 512, fixed_rule: true }, overhead: 150 }
     files: &files
-      - { template: files/daemon.conf.j2, path: "{{ paths.config }}/{{ instance.role }}/daemon.conf", change_warnings: files/warnings.j2 }
+      - { template: files/daemon.conf.j2, path: "{{ paths.config }}/{{ instance.role }}/daemon.conf", mode: "0600", change_warnings: files/warnings.j2 }
       - { template: files/main.options.j2, path: "{{ paths.config }}/{{ instance.role }}/main.options" }
       - { template: _lib/log4j2.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j2.properties" }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/{{ instance.role }}/jvm.options" }
-      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config }}/tools/spark-defaults.conf", on_change: nothing }
+      # On a local host it has the password.
+      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/tools/spark-defaults.conf' if service.user }}", on_change: nothing }
+      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config ~ '/tools/spark-defaults.conf' if not service.user }}", mode: "0600", on_change: nothing }
       - { template: programs/SparkAgent.java, path: "{{ paths.config }}/tools/SparkAgent.java", on_change: nothing }
       - { template: programs/SparkJobDriver.java, path: "{{ paths.config }}/tools/SparkJobDriver.java", on_change: nothing }
       - { template: _lib/webhdfs.pl, path: "{{ paths.config }}/tools/webhdfs.pl", on_change: nothing }

@@ -337,6 +337,8 @@ public final class SparkAgent extends JobAgent {
         }
         var config = new SparkConf().setMaster(defaults.getProperty("spark.master")).setAppName("sdtd-verify")
             .set("spark.cores.max", "1").set("spark.executor.memory", TEST_HEAP_MB + "m").set("spark.ui.enabled", "false");
+        defaults.stringPropertyNames().stream().filter(key -> key.startsWith("spark.authenticate"))
+            .forEach(key -> config.set(key, defaults.getProperty(key)));
         try (var context = new JavaSparkContext(config)) {
             return "an executor counted " + context.parallelize(Collections.nCopies(1000, 1), 2).count() + " numbers";
         }

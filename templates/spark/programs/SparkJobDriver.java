@@ -101,10 +101,11 @@ public class SparkJobDriver {
             System.setProperty("spark.redaction.string.regex", secrets + "|(?!)secret");
         }
 
-        // The masters may have changed since the submission.
+        // The masters may have changed since the submission, and a worker takes the password off the command line.
         var defaults = new Properties();
         defaults.load(SparkJobDriver.class.getResourceAsStream("/spark-defaults.conf"));
-        System.setProperty("spark.master", defaults.getProperty("spark.master"));
+        defaults.stringPropertyNames().stream().filter(key -> key.equals("spark.master") || key.startsWith("spark.authenticate"))
+            .forEach(key -> System.setProperty(key, defaults.getProperty(key)));
 
         // The program gets this instance too, so its relative paths are the job's own.
         var hadoopConfig = SparkHadoopUtil.get().newConfiguration(new SparkConf());
