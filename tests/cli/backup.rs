@@ -102,7 +102,7 @@ fn restore_validates_first_needs_replace_to_overwrite_and_compares_content() {
     let backup = cluster
         .run(&format!("backup --to {on_host}"))
         .assert_success();
-    backup.assert_contains(&["all lines: 100,000", "leaves out the data of clerk"]);
+    backup.assert_contains(&["all lines: 100,000"]);
     let folder = cluster.list_saved().remove(0);
     let dump = folder.join("ledger.dump.gz");
     for (path, mode) in [(&folder, 0o700), (&dump, 0o600)] {
@@ -162,6 +162,25 @@ fn restore_validates_first_needs_replace_to_overwrite_and_compares_content() {
         .assert_contains(&["the data agree with the backup"]);
     assert!(cluster.read_lines("a") == lines && cluster.read_lines("b") == lines);
     assert!(cluster.clerk_process().is_some());
+}
+
+#[test]
+fn a_backup_that_lacks_a_service_fails_and_so_does_its_restore() {
+    let cluster = LedgerCluster::deploy();
+    let inventory = std::fs::read_to_string(cluster.0.path("inventory.yaml")).unwrap();
+    cluster
+        .0
+        .write_inventory(&format!("{inventory}  hoard: {{}}\n"));
+    cluster.write_file("a", "lines", b"saved\n");
+
+    for command in ["backup --to saved", "restore --from saved --replace"] {
+        let output = cluster.run(command).assert_code(1);
+        output.assert_contains(&["leaves out the data of hoard"]);
+    }
+    assert_eq!(cluster.read_lines("b"), b"saved\n");
+    cluster
+        .run("backup --to saved --only ledger")
+        .assert_success();
 }
 
 #[test]
@@ -288,7 +307,7 @@ fn verify_changes_no_data_and_a_failed_verify_rotates_out_no_backup() {
     let cluster = LedgerCluster::deploy();
     cluster.write_file("a", "lines", "one\n");
     let rehearsed = cluster.run("backup --to saved --verify").assert_success();
-    rehearsed.assert_contains(&["backed up and rehearsed", "with 1 named gap"]);
+    rehearsed.assert_contains(&["backed up and rehearsed"]);
 
     cluster.write_file("a", "lines", "two\n");
     let clerk = cluster.clerk_process();

@@ -7,7 +7,7 @@ use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem, RunPhase};
-use sdtd_model::id::{ClusterName, ServiceName};
+use sdtd_model::id::ServiceName;
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::find_unfinished_restores;
 use sdtd_run::verify::Prober;
@@ -19,6 +19,7 @@ use crate::data_summary::describe_counts;
 use crate::dump_file::StoreFiles;
 use crate::manifest::{BACKUP_FORMAT_VERSION, BackupGap, Manifest, StoreDump};
 use crate::prepared_restore::PreparedRestore;
+use crate::retention::{backup_folder_name, plan_eviction};
 use crate::selection::select_data;
 use crate::store::{
     Store, StoreAccess, descriptor_of, emit_step, has_dump_for_each, is_store, select_stores,
@@ -94,7 +95,14 @@ pub async fn create_backup(
     let earlier = std::mem::take(&mut draft.earlier);
     let (backup, failures) = draft.finish(filled).await?;
 
-    for old in backups_to_delete(&earlier, &backup.manifest, options.keep) {
+    let eviction = options
+        .keep
+        .map(|keep| plan_eviction(&earlier, &backup.manifest, keep));
+    let eviction = eviction.unwrap_or_default();
+    for warning in eviction.kept {
+        session.events.emit_warning(warning);
+    }
+    for old in eviction.deleted {
         match destination.subfolder(&old.name).delete().await {
             Ok(()) => emit_step(session, &old.name, "deleted", Outcome::Changed),
             Err(problem) => session.events.emit_warning(problem),
@@ -303,12 +311,6 @@ async fn choose_name(session: &Session, earlier: &[StoredBackup]) -> (String, u6
     }
 }
 
-/// `time` is the backup's beginning, in seconds since 1970.
-fn backup_folder_name(cluster: &ClusterName, time: u64) -> String {
-    let timestamp = jiff::Timestamp::from_second(time.cast_signed()).unwrap_or_default();
-    format!("{cluster}-{}", timestamp.strftime("%Y%m%dT%H%M%SZ"))
-}
-
 /// Returns the services that have data, but can't be backed up.
 fn list_other_data(session: &Session) -> Vec<&ServiceName> {
     let mut names = Vec::new();
@@ -318,106 +320,14 @@ fn list_other_data(session: &Session) -> Vec<&ServiceName> {
         };
         let mut roles = descriptor.roles_with(&service.settings);
         let has_data = roles.any(|(_, role)| role.data.is_some());
-        if has_data && !is_store(session, name) {
+        let has_own_files = descriptor.external_state.iter().any(|state| {
+            state.is_data && state.store.is_none() && state.when.holds_with(&service.settings)
+        });
+        // The state of jobs is no data of a store.
+        let is_engine = session.config.catalog.job_agent_hook(name).is_some();
+        if (has_data || has_own_files && !is_engine) && !is_store(session, name) {
             names.push(name);
         }
     }
     names
-}
-
-/// Returns the old backups to delete so that the newest `keep` of this cluster and selection stay;
-/// none without `keep`. Backups that the user has renamed, and symlinks, are never deleted.
-///
-/// A backup is only deleted if `keep` newer backups are at least as complete. So backups that lack
-/// a store or a table never evict a backup that has it, and they don't pile up either.
-fn backups_to_delete<'a>(
-    earlier: &'a [StoredBackup],
-    new: &Manifest,
-    keep: Option<u32>,
-) -> Vec<&'a StoredBackup> {
-    let Some(keep) = keep else {
-        return Vec::new();
-    };
-    let alike = earlier
-        .iter()
-        .filter(|old| old.name == backup_folder_name(&new.cluster, old.manifest.time))
-        .filter(|old| old.manifest.cluster == new.cluster && old.manifest.only == new.only);
-
-    let mut newer = vec![new];
-    let mut surplus = Vec::new();
-    for old in alike.rev() {
-        let as_complete = newer
-            .iter()
-            .filter(|other| other.is_as_complete_as(&old.manifest))
-            .count();
-        if as_complete >= keep as usize {
-            surplus.push(old);
-        } else {
-            newer.push(&old.manifest);
-        }
-    }
-    surplus
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn backup(name: &str, time: u64, failed: &[&str]) -> StoredBackup {
-        let gaps = failed.iter().map(|service| BackupGap {
-            service: service.parse().unwrap(),
-            cause: String::new(),
-            is_failure: true,
-        });
-        StoredBackup {
-            name: name.to_owned(),
-            manifest: Manifest {
-                format: BACKUP_FORMAT_VERSION,
-                cluster: "c".parse().unwrap(),
-                time,
-                only: BTreeSet::new(),
-                stores: Vec::new(),
-                gaps: gaps.collect(),
-                is_rehearsed: false,
-                keys: Vec::new(),
-            },
-        }
-    }
-
-    fn list_surplus<'a>(earlier: &'a [StoredBackup], failed: &[&str], keep: u32) -> Vec<&'a str> {
-        let surplus = backups_to_delete(earlier, &backup("new", 9, failed).manifest, Some(keep));
-        surplus.iter().map(|old| old.name.as_str()).collect()
-    }
-
-    #[test]
-    fn a_renamed_backup_and_a_link_are_not_deleted() {
-        let earlier = [
-            backup("before-upgrade", 0, &[]),
-            backup("c-19700101T000001Z", 1, &[]),
-            backup("c-19700101T000002Z", 2, &[]),
-            backup("latest", 2, &[]),
-        ];
-        assert_eq!(list_surplus(&earlier, &[], 2), ["c-19700101T000001Z"]);
-    }
-
-    #[test]
-    fn incomplete_backup_never_evicts_a_more_complete_one() {
-        let earlier = [
-            backup("c-19700101T000001Z", 1, &[]),
-            backup("c-19700101T000002Z", 2, &["db"]),
-        ];
-        assert_eq!(list_surplus(&earlier, &["db"], 1), ["c-19700101T000002Z"]);
-        assert_eq!(list_surplus(&earlier, &[], 1).len(), 2);
-    }
-
-    #[test]
-    fn incomplete_backup_never_evicts_an_incomplete_one_with_other_tables() {
-        let mut earlier = [backup("c-19700101T000001Z", 1, &["db"])];
-        let dump = serde_json::json!({
-            "service": "db", "version": "1", "counts": { "orders": 1 },
-            "content": { "shards": [] },
-        });
-        earlier[0].manifest.stores = vec![serde_json::from_value(dump).unwrap()];
-        assert_eq!(list_surplus(&earlier, &["db"], 1), [""; 0]);
-    }
 }

@@ -31,6 +31,7 @@ mod manifest;
 mod message_line;
 mod prepared_restore;
 mod restore_run;
+mod retention;
 mod script_stream;
 mod selection;
 mod sharded_store;

@@ -94,6 +94,25 @@ impl Manifest {
         failures.map(|gap| &gap.service).collect()
     }
 
+    /// Returns the gaps that make the backup incomplete: failures, and services without any dump.
+    /// The other gaps are properties that a dump does not keep.
+    pub fn list_missing_data(&self) -> impl Iterator<Item = &BackupGap> {
+        let has_dump =
+            |service: &ServiceName| self.stores.iter().any(|dump| dump.service == *service);
+        self.gaps
+            .iter()
+            .filter(move |gap| gap.is_failure || !has_dump(&gap.service))
+    }
+
+    /// Whether no store has a record.
+    pub(crate) fn is_empty(&self) -> bool {
+        let mut counts = self
+            .stores
+            .iter()
+            .flat_map(|dump| dump.summary.counts.values());
+        counts.all(|count| *count == 0)
+    }
+
     /// Whether this backup is at least as complete as `other`: where it has failed, `other` has
     /// failed too, and has no table that this one lacks.
     pub(crate) fn is_as_complete_as(&self, other: &Self) -> bool {

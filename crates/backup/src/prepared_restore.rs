@@ -14,11 +14,12 @@ use sdtd_run::{Observed, RunError, Session};
 use crate::backup_folder::{BackupFolder, StoredBackup};
 use crate::data_summary::describe_counts;
 use crate::dump_file::StoreFiles;
-use crate::manifest::{DumpContent, Manifest, StoreDump};
+use crate::manifest::{BackupGap, DumpContent, Manifest, StoreDump};
+use crate::retention::describe_lost_data;
 use crate::selection::{DataSelector, select_data};
 use crate::store::{Store, StoreAccess, emit_step, unless_interrupted};
 use crate::store_results::{PresentData, SkippedTables, StageFailure};
-use crate::topic_load::about_topic;
+use crate::topic_load::{about_topic, expiry_problem};
 
 /// A key of a backup that differs from the cluster's. It has no `Debug`, so that nothing prints it.
 #[derive(Clone)]
@@ -136,12 +137,29 @@ impl PreparedRestore {
         Ok(skipped)
     }
 
+    /// Returns a problem for each gap of the backup in the selected data.
+    #[must_use]
+    pub fn list_gaps(&self) -> Vec<Problem> {
+        // A gap has no list of tables, but its sentence names them.
+        let is_selected = |gap: &&BackupGap| {
+            let dumps = self
+                .manifest
+                .stores
+                .iter()
+                .filter(|dump| dump.service == gap.service);
+            let mut tables = dumps.flat_map(|dump| &dump.filter.only).peekable();
+            tables.peek().is_none() || tables.any(|name| gap.cause.contains(name))
+        };
+        let gaps = self.manifest.list_missing_data().filter(is_selected);
+        gaps.map(BackupGap::to_warning).collect()
+    }
+
     /// Warns of the properties that a restore of topics can't preserve. Returns the topics whose
-    /// messages are older than their retention.
+    /// messages are older than their retention, all of which are among `accepted_losses`.
     ///
     /// # Errors
-    /// When the brokers don't respond.
-    pub async fn warn_of_changes(&self) -> Result<Vec<String>, RunError> {
+    /// When the brokers don't respond, or would delete restored messages of other topics.
+    pub async fn check_topics(&self, accepted_losses: &[String]) -> Result<Vec<String>, RunError> {
         let mut expiring = Vec::new();
         for dump in &self.manifest.stores {
             if let (StoreAccess::Topics(store), DumpContent::Topics(topics)) =
@@ -152,7 +170,11 @@ impl PreparedRestore {
                 expiring = store
                     .list_expiring_topics(&filled, self.manifest.time)
                     .await?;
-                for warning in store.list_restore_warnings(topics, &expiring).await? {
+                filled.retain(|name, _| expiring.contains(name) && !accepted_losses.contains(name));
+                if !filled.is_empty() {
+                    return Err(RunError::refused(expiry_problem(&filled)));
+                }
+                for warning in store.list_restore_warnings(topics).await? {
                     self.session.events.emit_warning(warning);
                 }
             }
@@ -330,7 +352,7 @@ fn assign_instances(mut dumps: Vec<StoreDump>, prober: &Prober) -> Result<Vec<St
 }
 
 /// Returns `source` if it is a backup, else this cluster's newest one in it that has all of `only`.
-/// A backup in which a selected store has failed is only chosen if there is no other. The manifest
+/// One that is empty, or in which a selected store has failed, is only chosen if there is no other. The manifest
 /// has only the selected data.
 async fn find_backup(
     session: &Session,
@@ -361,8 +383,14 @@ async fn find_backup(
         }
     }
 
-    let is_complete = |backup: &&StoredBackup| backup.manifest.failed_services().is_empty();
-    let Some(chosen) = candidates.iter().find(is_complete).or(candidates.first()) else {
+    // Of equals, `min_by_key` returns the first.
+    let count_flaws = |backup: &&StoredBackup| {
+        (
+            backup.manifest.is_empty(),
+            !backup.manifest.failed_services().is_empty(),
+        )
+    };
+    let Some(chosen) = candidates.iter().min_by_key(count_flaws) else {
         let newest = passed_over.into_iter().next();
         let problem = newest.map_or_else(|| no_backup_problem(session, source), |(own, _)| own);
         return Err(RunError::InvalidRequest(problem));
@@ -374,7 +402,11 @@ async fn find_backup(
         let location = source.subfolder(&newer.name).location;
         Some((
             newer,
-            "incomplete",
+            if newer.manifest.is_empty() {
+                "empty"
+            } else {
+                "incomplete"
+            },
             Some(format!("to take that one, name it: {location}")),
         ))
     } else {
@@ -390,7 +422,31 @@ async fn find_backup(
         let problem = Problem::new(ErrorCode::BackupIncomplete, cause);
         session.events.emit_warning(Problem { help, ..problem });
     }
+    warn_of_lost_data(session, source, chosen, &candidates);
     Ok((source.subfolder(&chosen.name), chosen.manifest.clone()))
+}
+
+/// Names the newest of `backups` that is older than the chosen one, and has data which that lacks.
+fn warn_of_lost_data(
+    session: &Session,
+    source: &BackupFolder,
+    chosen: &StoredBackup,
+    backups: &[StoredBackup],
+) {
+    let mut older = backups
+        .iter()
+        .filter(|other| other.manifest.time < chosen.manifest.time);
+    let found =
+        older.find_map(|old| Some((old, describe_lost_data(&old.manifest, &[&chosen.manifest])?)));
+    if let Some((old, lost)) = found {
+        let cause = format!("{} lacks data that {} has: {lost}", chosen.name, old.name);
+        let help = format!(
+            "to take that one, name it: {}",
+            source.subfolder(&old.name).location
+        );
+        let problem = Problem::new(ErrorCode::BackupIncomplete, cause);
+        session.events.emit_warning(problem.with_help(help));
+    }
 }
 
 fn limited_backup_problem(source: &BackupFolder, backup: &StoredBackup) -> Problem {

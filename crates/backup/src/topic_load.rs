@@ -280,11 +280,7 @@ impl TopicStore<'_> {
     }
 
     /// Returns warnings about the properties that a restore can't preserve.
-    pub async fn list_restore_warnings(
-        &self,
-        dumps: &TopicDumps,
-        expiring: &[String],
-    ) -> Result<Vec<Problem>, Problem> {
+    pub async fn list_restore_warnings(&self, dumps: &TopicDumps) -> Result<Vec<Problem>, Problem> {
         let mut warnings = Vec::new();
         let mut warn_of = |names: Vec<String>, cause: &str, help: &str| {
             if !names.is_empty() {
@@ -312,14 +308,6 @@ impl TopicStore<'_> {
                 .collect(),
             "groups that are not in the backup lose their positions: NAMES",
             "they start again where their programs say (`auto.offset.reset`)",
-        );
-
-        warn_of(
-            expiring.to_vec(),
-            "messages of NAMES are older than the retention, and will be deleted minutes after the \
-             restore",
-            "to keep them, raise `retention.ms` of the topic under `topics:` in the inventory, and \
-             restore then",
         );
         Ok(warnings)
     }
@@ -350,6 +338,27 @@ impl TopicStore<'_> {
         }
         Ok(names)
     }
+}
+
+/// Returns the refusal of topics whose messages the brokers would delete soon after the restore.
+pub(crate) fn expiry_problem(dumps: &TopicDumps) -> Problem {
+    let names: Vec<&str> = dumps.keys().map(String::as_str).collect();
+    let cause = format!(
+        "messages of {} are older than the retention, and would be deleted minutes after the restore",
+        join_first(dumps.keys().cloned(), 10, ", ")
+    );
+    let entries = dumps.iter().map(|(name, dump)| {
+        let partitions = dump.definition.partitions;
+        format!("{name}: {{ partitions: {partitions}, config: {{ retention.ms: -1 }} }}")
+    });
+    let help = format!(
+        "to keep them, write the lines above under `topics:` in the inventory, and restore again. To \
+         let them expire, add `--accept-loss {}`",
+        names.join(",")
+    );
+    Problem::new(ErrorCode::RestoredDataExpire, cause)
+        .with_log(entries.collect())
+        .with_help(help)
 }
 
 /// Names the topic in a problem of its load. The advice of a client does not work in a restore.

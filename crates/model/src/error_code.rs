@@ -415,7 +415,7 @@ error_codes! {
     OutsideAccess "SDTD-CHECK-11" {
         title: "A service is open to clients outside the cluster's network",
         cause: "`outside` addresses make a service reachable from other networks: maybe for more clients than you want, or only on some of its hosts.",
-        remedy: "Restrict access with a firewall, and give all hosts of the service an `outside` address, or none.",
+        remedy: "Name the clients under `firewall.allow`, and give all hosts of the service an `outside` address, or none.",
     }
     PrivateAddressKept "SDTD-CHECK-12" {
         title: "Instances keep IP addresses that a router may change",
@@ -423,9 +423,9 @@ error_codes! {
         remedy: "Use names that all hosts know, or make the addresses fixed leases in the router.",
     }
     OperatorNotAllowed "SDTD-CHECK-13" {
-        title: "The firewall does not allow your machine",
-        cause: "The hosts see your SSH connection come from an address that is not under `firewall.allow`. sdtd works all the same, but browsers and clients at that address are refused.",
-        remedy: "Add the address to `firewall.allow` and deploy, unless you want it to be refused.",
+        title: "The firewall does not admit your machine",
+        cause: "The hosts see your SSH connection come from an address that is not your machine's own, as behind NAT, in WSL, or through a jump host. Admitting that address would admit all who share it. sdtd works all the same.",
+        remedy: "Use `sdtd connect`, or add the address to `firewall.allow` if it is yours alone.",
     }
     WifiPowerSaving "SDTD-CHECK-14" {
         title: "A host's Wi-Fi saves power",
@@ -996,6 +996,11 @@ error_codes! {
         cause: "`sdtd watch` no longer runs, its backups fail or are incomplete, or hosts can't note them.",
         remedy: "Start `sdtd watch` with `--backup-to` again, and read its output. To end the schedule, run `sdtd watch --once --backup-every never`.",
     }
+    RestoredDataExpire "SDTD-BACKUP-11" {
+        title: "Restored messages would be deleted at once",
+        cause: "Messages keep their timestamps, and some in the backup are older than their topic's retention.",
+        remedy: "Raise the topic's `retention.ms` under `topics:` in the inventory, or name the topic with `--accept-loss`.",
+    }
 
     SecurityChangeRefused "SDTD-SECURITY-01" {
         title: "Security can't change now",
@@ -1010,7 +1015,7 @@ error_codes! {
     PortsStayOpen "SDTD-SECURITY-03" {
         title: "A service can be used without a login",
         cause: "It has no login, `security: on` is not set, or another service needs it open.",
-        remedy: "Let only machines that you trust connect, with `firewall:` in the inventory (docs/guides/firewall.md).",
+        remedy: "Keep the firewall on, and name only machines that you trust under `firewall.allow` (docs/guides/firewall.md).",
     }
     SecretsUnusable "SDTD-SECURITY-04" {
         title: "The secrets can't be read or saved",
@@ -1051,6 +1056,11 @@ error_codes! {
         title: "An instance has a certificate of another authority",
         cause: "Its file was replaced or damaged, or comes from an old disk. Other instances refuse it.",
         remedy: "Stop the instance, delete the file that the message names, and run `sdtd deploy`.",
+    }
+    ClientsCutOff "SDTD-SECURITY-12" {
+        title: "The firewall would refuse connected clients",
+        cause: "The cluster has no firewall yet, and machines other than its hosts and yours are connected to its services.",
+        remedy: "Name them under `firewall.allow`, or write `firewall: on` to refuse them.",
     }
     TooFewMembersForReplicas "SDTD-MOVE-01" {
         title: "Too few members would remain for the replicas",

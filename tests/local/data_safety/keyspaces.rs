@@ -163,6 +163,7 @@ fn a_corrupt_table_is_reported_and_the_others_are_backed_up(bench: &Bench) {
     bench.run("echo 'select * from a.bad' | cql || true; sleep 5; sdtd start --yes");
     let status = bench.run("sdtd status").assert_code(4);
     status.assert_contains(&["an SSTable of a.bad is corrupt", "--only a.bad --replace"]);
+    bench.output("if echo 'select * from a.bad' | cql; then false; fi");
 
     // The backup lacks the table, so it must not replace it.
     let restore = "sdtd restore --from bk --replace --yes";

@@ -54,7 +54,8 @@ pub fn unusual_topics_are_restored_and_reported_accurately() {
         messages_above_max_message_bytes_are_restored,
         backup_reads_past_an_open_transaction_and_consume_reports_it,
         repeated_and_binary_headers_are_restored,
-        messages_older_than_the_retention_are_reported,
+        messages_older_than_the_retention_are_refused,
+        backups_of_an_emptied_topic_keep_the_last_full_one,
         transaction_markers_count_as_neither_lag_nor_messages,
         a_partition_without_a_commit_is_lag_and_raises_an_alert,
         an_external_consumer_blocks_the_restore_before_any_change,
@@ -149,18 +150,31 @@ fn repeated_and_binary_headers_are_restored(bench: &Bench) {
     bench.output(r"kafka -C -t retry -e -f '%h %T %s\n' | cmp - before");
 }
 
-fn messages_older_than_the_retention_are_reported(bench: &Bench) {
+fn messages_older_than_the_retention_are_refused(bench: &Bench) {
     bench.output(
         r#"fresh; create old; create kept --config retention.ms=-1
         for topic in kept old; do echo '{"value":"x","timestamp":1600000000000}' | sdtd produce $topic --json; done"#,
     );
 
-    let restored = bench.run(ROUND_TRIP).assert_success();
-
-    restored.assert_contains(&[
+    bench.run(ROUND_TRIP).assert_code(6).assert_contains(&[
         "messages of old are older than the retention",
-        "old messages of old will be deleted soon",
+        "old: { partitions: ",
     ]);
+
+    bench
+        .run("sdtd restore --from bk --replace --yes --accept-loss old")
+        .assert_success()
+        .assert_contains(&["old messages of old will be deleted soon"]);
+}
+
+fn backups_of_an_emptied_topic_keep_the_last_full_one(bench: &Bench) {
+    bench.output(
+        "fresh; create t; seq 100 | kafka -P -t t; sdtd backup --to bk --keep 2
+        sdtd topics delete t --yes; create t
+        for turn in 1 2; do sleep 1; sdtd backup --to bk --keep 2; done
+        sdtd restore --from bk --replace --yes",
+    );
+    assert_eq!(bench.output("kafka -C -t t -e").lines().count(), 100);
 }
 
 fn a_killed_restore_is_reported_and_can_be_repeated(bench: &Bench) {

@@ -1,6 +1,8 @@
 //! `sdtd backup`: saves the data of the cluster's stores in a folder, or lists or rehearses the
 //! backups there.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use serde_json::json;
 
@@ -32,7 +34,7 @@ pub struct BackupArgs {
     /// The folder in which the backup gets a folder of its own: on this machine, or on a host of the inventory.
     #[arg(long, value_name = "[HOST:]DIR", required_unless_present_any = ["list", "verify"])]
     to: Option<BackupLocation>,
-    /// Afterwards delete all but the newest N backups of this cluster there.
+    /// Afterwards delete all but the newest N backups of this cluster there, and the last one with data that are gone since.
     #[arg(long, value_name = "N", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
     /// Only the data of this service (may be repeated). `--verify DIR` also takes a database, table or topic, as `sdtd restore` does.
@@ -79,7 +81,10 @@ pub(crate) async fn run_backup_command(global: &GlobalArgs, args: &BackupArgs) -
     let run = begin_run(global, opened, "backup", UnreachablePolicy::OutOfReach).await?;
     let (done, failed_headline) = if args.to.is_some() {
         let done = Box::pin(back_up_cluster(&run, location, &options)).await;
-        let done = done.map(|(backup, failures)| (describe_backup(&backup, location), failures));
+        let done = done.map(|(backup, mut problems)| {
+            problems.extend(list_unsupported_services(&backup.manifest));
+            (describe_backup(&backup, location), problems)
+        });
         (done, "no backup was made")
     } else {
         let done = Box::pin(rehearse_backup(&run, location, &args.only)).await;
@@ -101,6 +106,13 @@ pub(crate) async fn run_backup_command(global: &GlobalArgs, args: &BackupArgs) -
             Err(run.fail(failure, &headline).await)
         }
     }
+}
+
+/// Returns a problem for each service whose data no backup can have.
+fn list_unsupported_services(manifest: &Manifest) -> impl Iterator<Item = Problem> {
+    let help = "copy these data yourself. A backup of the other services, by `--only`, is complete";
+    let unsupported = manifest.list_missing_data().filter(|gap| !gap.is_failure);
+    unsupported.map(move |gap| gap.to_warning().with_help(help))
 }
 
 fn require_service(selector: &DataSelector) -> Result<ServiceName, CommandFailure> {
@@ -188,7 +200,7 @@ async fn rehearse_backup(
         .with_lock(&observed, async |_| restore.rehearse().await)
         .await?;
 
-    let problems: Vec<Problem> = failed?.into_iter().map(|(_, problem)| problem).collect();
+    let mut problems: Vec<Problem> = failed?.into_iter().map(|(_, problem)| problem).collect();
     let backup = &restore.folder.location;
     let headline = if problems.is_empty() {
         format!(
@@ -198,6 +210,7 @@ async fn rehearse_backup(
     } else {
         format!("{backup} can't be restored completely; the live data were not touched")
     };
+    problems.extend(restore.list_gaps());
     Ok((headline, problems))
 }
 
@@ -218,12 +231,11 @@ fn describe_backup(backup: &StoredBackup, location: &BackupLocation) -> String {
 
 /// Returns the end of a sentence that says what a backup lacks; empty if it lacks nothing.
 pub(crate) fn describe_gaps(manifest: &Manifest) -> String {
-    let failed = manifest
-        .failed_services()
-        .iter()
-        .map(|service| service.as_str())
-        .collect::<Vec<_>>()
-        .join(", ");
+    let missing: BTreeSet<&str> = manifest
+        .list_missing_data()
+        .map(|gap| gap.service.as_str())
+        .collect();
+    let failed = Vec::from_iter(missing).join(", ");
     match manifest.gaps.len() {
         0 => String::new(),
         gaps if failed.is_empty() => format!(", with {}", count_noun(gaps, "named gap")),

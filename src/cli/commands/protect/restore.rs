@@ -44,6 +44,9 @@ pub struct RestoreArgs {
     /// Restore into stores that have data: their databases, topics and folders that the backup has too are replaced.
     #[arg(long)]
     replace: bool,
+    /// Restore these topics although some of their messages are older than the retention, and so are deleted soon.
+    #[arg(long, value_name = "TOPIC,…", value_delimiter = ',')]
+    accept_loss: Vec<String>,
     /// Leave the apps, services and jobs that use the stores stopped, to look at the data first.
     #[arg(long)]
     no_start: bool,
@@ -123,7 +126,7 @@ async fn confirm_restore(
     let may_deploy =
         !restore.key_changes.is_empty() && StoreClients::is_deploy_empty(&run.session).await;
 
-    let expiring = restore.warn_of_changes().await?;
+    let expiring = restore.check_topics(&args.accept_loss).await?;
     let clients = StoreClients::find(&run.session, &observed, &restore.manifest).await?;
     run.events.emit(EventKind::Planned {
         text: describe_restore(args, &restore, &clients, &present),
@@ -231,7 +234,10 @@ async fn apply_restore(
         unfinished,
         filled_stores,
     };
-    let report = restore.restore(lock, &clients, options).await;
+    let mut report = restore.restore(lock, &clients, options).await;
+    if report.result.is_ok() {
+        report.skipped.extend(restore.list_gaps());
+    }
 
     let mut summary = RunSummary::default();
     let has_new_keys = !report.stored_keys.is_empty();
