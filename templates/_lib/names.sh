@@ -10,6 +10,7 @@
 #   settings     by sdtd: cluster, names, own_name, floating_address, units, readers
 #   given        by sdtd: lines `NAME ADDRESS`; deleted once they are in effect
 #   addresses    lines `NAME ADDRESS`: the last known addresses
+#   macs         lines `NAME MAC`: the machine behind each .local name
 #   own-address  the last address of own_name that was on an interface of this host
 # shellcheck disable=SC2154 # the variables of `settings`
 set -f
@@ -35,8 +36,34 @@ look_up() { # name
 # Prints lines `NAME ADDRESS`. A peer is never at an address of this host, such as that of Docker's bridge.
 print_answers() { # name
   for found in $(look_up "$1"); do
-    if [ "$1" = "$own_name" ] || ! is_local "$found"; then echo "$1 $found"; fi
+    if [ "$1" = "$own_name" ] || { ! is_local "$found" && is_known_machine "$1" "$found"; }; then echo "$1 $found"; fi
   done
+}
+
+# Any machine can answer for the .local name of a host that is off, such as a board of the same name in a classroom.
+# So a name is followed to a new address only if the same network adapter is there. Otherwise that takes a deploy.
+is_known_machine() { # name address
+  mac=$(address_in "$macs" "$1") || return 0
+  grep -qsxF "$1 $2" addresses || [ "$(find_mac "$2")" = "$mac" ]
+}
+
+# Prints the MAC address at an address of this link. A datagram makes the kernel ask for it.
+find_mac() { # address
+  # shellcheck disable=SC2016 # Perl's variable
+  perl -MSocket -e 'socket S, AF_INET, SOCK_DGRAM, 0; send S, "", 0, pack_sockaddr_in 9, inet_aton $ARGV[0]' "$1" && sleep 0.3
+  awk -v address="$1" '$1 == address && $3 != "0x0" { print $4; exit }' "${arp_file:-/proc/net/arp}"
+}
+
+# Prints the lines of `macs`. A machine is learnt when its name first answers, and again when a deploy has given its address.
+learn_macs() {
+  for name in $names; do
+    case $name in "$own_name") continue ;; *.local) ;; *) continue ;; esac
+    address=$(address_in "$addresses" "$name") mac=$(address_in "$macs" "$name")
+    if has_line "$given" "$name $address" || { [ -z "$mac" ] && has_line "$answers" "$name $address"; }; then
+      { found=$(find_mac "$address") && [ -n "${found:-$mac}" ] && echo "$name ${found:-$mac}"; } &
+    elif [ -n "$mac" ]; then echo "$name $mac"; fi
+  done
+  wait
 }
 
 # Filters IPv4 addresses: no other host reaches this one by loopback, and the floating address moves on.
@@ -168,7 +195,7 @@ write_hosts_file() { # lines
 
 refresh() {
   find_sources
-  local_addresses=$(hostname -I 2>/dev/null)
+  local_addresses=$(hostname -I 2>/dev/null) macs=$(cat macs 2>/dev/null)
   answers=$(for name in $names; do print_answers "$name" & done; wait)
 
   wait_for_lock 8
@@ -177,6 +204,7 @@ refresh() {
     if [ "$name" = "$own_name" ]; then choose_own_address; else choose_address "$name"; fi | keep_usable | sed "s/^/$name /"
   done)
   write_hosts_file "$addresses" || return 1
+  save macs "$(learn_macs | sort)"
   save addresses "$addresses" || return 0
   echo "the addresses are now: $(echo "$addresses" | paste -s -d , -)"
 

@@ -192,7 +192,7 @@ roles:
     status: { health: [{ tcp: journal }, *formatted] }
     verify: [{ tcp: journal }, *formatted]
   namenode:
-    count: { key: { name: namenodes, default: 1, max: 2 } }
+    count: { key: { name: namenodes, default: 1, max: 2, standby_with: zookeeper } }
     id: { first: 1, last: 99 }
     ports: { names: 8020, names-http: 9870 }
     addresses:

@@ -282,6 +282,7 @@ fn a_host_gets_exactly_the_distribution_packages_that_it_lacks() {
             .insert("/usr/lib/postgresql/17".to_owned(), "/srv/17".to_owned());
         host.markers
             .insert("/var/lib/dpkg/info/python3-kazoo.md5sums".to_owned());
+        host.markers.insert("/usr/sbin/nft".to_owned());
     }
 
     let plan = sdtd_plan::plan_of_facts(&cluster, &catalog, &facts).unwrap();

@@ -65,30 +65,6 @@ impl Workspace {
     }
 }
 
-/// Normalizes the address under `firewall:`, which differs between machines and is missing on a
-/// machine without a network.
-fn without_own_address(inventory: &str) -> String {
-    let lines = inventory.lines().map(|line| {
-        if line.starts_with("  allow: [") {
-            "  allow: [127.0.0.1]  # this machine\n".to_owned()
-        } else {
-            format!("{line}\n")
-        }
-    });
-    lines.collect()
-}
-
-#[test]
-fn the_firewall_is_open_to_the_address_that_reaches_the_hosts() {
-    let workspace = Workspace::new();
-    workspace
-        .init("--cluster c --hosts 127.0.0.2")
-        .assert_success();
-
-    let text = workspace.read_inventory().unwrap();
-    assert!(text.contains("firewall:\n  allow: [127.0.0.1]"), "{text}");
-}
-
 #[test]
 fn flags_write_an_inventory_that_plans() {
     let mut differences = Vec::new();
@@ -101,7 +77,7 @@ fn flags_write_an_inventory_that_plans() {
         let text = workspace.read_inventory().unwrap();
         differences.extend(diff_with_golden(
             &project_path(&format!("tests/fixtures/init/{name}.yaml")),
-            &without_own_address(&text),
+            &text,
         ));
 
         // sdtd finds the inventory without being given its name.

@@ -15,6 +15,7 @@ fn render_control_script(transcript: &Transcript, unit: &str) -> String {
     let values = minijinja::context! { unit => minijinja::context! {
         command => ["/bin/sleep", "300"],
         env => BTreeMap::from([("WORD", "it's \"so\"")]),
+        environment_file => (),
         state => state, out => transcript.path("/var/log/nap.out"),
         guards => Vec::<String>::new(), nofile => 64, stop_within => 5, reload => ["/bin/true"], before_start => Vec::<String>::new(),
     } };

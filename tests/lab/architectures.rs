@@ -50,7 +50,7 @@ pub fn arm64_and_armhf_hosts_are_deployed_rolled_and_scaled(lab: &mut Lab) {
 
 fn inventory_text(requests: u32) -> String {
     format!(
-        "cluster: boards\nssh: {{ config: {} }}\nhosts:\n  \
+        "cluster: boards\nfirewall: off # qemu-user has no netlink for nftables\nssh: {{ config: {} }}\nhosts:\n  \
          pi1: {{ address: 10.77.0.1, memory: 1G }}\n  \
          pi2: {{ address: 10.77.0.2, memory: 1G }}\n  \
          pi3: {{ address: 10.77.0.3, memory: 1G }}\n\

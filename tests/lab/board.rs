@@ -43,8 +43,6 @@ pub fn kafka_and_postgresql_survive_a_reboot_and_a_power_cut(lab: &mut Lab) {
 
     run(&cli, "sdtd produce kept last");
     messages += "last\n";
-    // Kafka flushes within three seconds. A lost message would be another test's subject.
-    std::thread::sleep(std::time::Duration::from_secs(10));
     lab.on("pi1", &psql_command("insert into notes values (2)"));
     lab.on("pi1", "echo unsynced >/var/tmp/unsynced");
     lab.run(&["unplug", "pi1"]);

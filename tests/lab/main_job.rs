@@ -62,7 +62,7 @@ pub fn the_readmes_cluster_is_scaled_migrated_and_upgraded_under_kcat(lab: &mut 
 }
 
 /// Writes the README's inventory, and returns the commands that follow it.
-fn copy_from_readme(cli: &Cli) -> [String; 3] {
+pub(super) fn copy_from_readme(cli: &Cli) -> [String; 3] {
     let readme = std::fs::read_to_string(project_path("README.md")).unwrap();
     let (_, inventory) = readme.split_once("```yaml\n").unwrap();
     let (inventory, rest) = inventory.split_once("```").unwrap();

@@ -105,8 +105,6 @@ fn deploy_to_one_host(lab: &mut Lab, cli: &Cli, services: &str, single: &[&str])
 /// Cuts the power, after which the job must resume by itself, without a deploy.
 fn assert_job_outlives_a_power_cut(lab: &mut Lab, cli: &Cli) {
     assert_copied(cli, "1");
-    // Kafka flushes within three seconds. A lost message would be another test's subject.
-    std::thread::sleep(std::time::Duration::from_secs(4));
     lab.run(&["unplug", "pi1"]);
     lab.run(&["boot", "pi1"]);
     wait_for("all is well", 300, || {

@@ -119,11 +119,10 @@ fn check_prompts_and_errors(lab: &Lab) {
         .assert_contains(&["tick"]);
 
     std::fs::remove_file(cli.path("lab.secrets.yaml")).unwrap();
-    run_in_terminal(&cli, "sdtd check --apply --yes", &["lab\n", &other])
-        .assert_success()
-        .assert_contains(&["+ pw ALL=(ALL) NOPASSWD: ALL"]);
-    let script = "sdtd status && sdtd destroy --yes && sdtd check";
-    run_in_terminal(&cli, script, &[]).assert_success();
+    for script in ["sdtd check --apply --yes", "sdtd destroy --yes"] {
+        run_in_terminal(&cli, script, &["lab\n", &other]).assert_success();
+    }
+    lab.on("pi1", "! grep -r '^pw .*NOPASSWD' /etc/sudoers.d");
 
     write_pulse_inventory(&cli, "nosudo");
     lab.on("pi1", "echo nosudo:lab | chpasswd");
@@ -183,7 +182,7 @@ fn operate_kafka_with_a_password(lab: &Lab) {
     );
     cli.write_inventory(&inventory.replace("ssh: { ", &ssh));
 
-    ask_once("sdtd check").assert_contains(&["pw ALL=(ALL) NOPASSWD: ALL"]);
+    ask_once("sdtd check").assert_contains(&["sdtd secret --store-sudo-password"]);
     ask_once("sdtd deploy --yes");
     ask_once("sdtd status");
     ask_never(

@@ -3,6 +3,7 @@
 mod apps;
 mod backup;
 mod data_safety;
+mod default_replicas;
 mod deploy;
 mod drill;
 mod dynamic_config;

@@ -71,7 +71,9 @@ pub fn only_a_recorded_pass_is_shown_as_one() {
         let page = update(&page, &results);
         let find_row = |start: &str| page.lines().find(|line| line.starts_with(start)).unwrap();
 
-        let expected = format!("| HDFS | no result | no result | {cell} | no result | no result |");
+        let expected = format!(
+            "| HDFS | no result | no result | {cell} | no result | no result | no result |"
+        );
         assert_eq!(find_row("| HDFS |"), expected);
         assert!(!find_row("| Flink |").contains(cell), "{page}");
         assert!(find_row("| `hdfs` |").contains(counts), "{page}");

@@ -313,16 +313,15 @@ fn a_file_with_a_value_from_the_secrets_is_private() {
             .secrets
             .variables
             .insert("TOKEN".to_owned(), "planted:token".to_owned());
-        let keys = "brokers: 3, config: { metric.reporters: 'planted:token' }, env: { A: 'planted:token' }";
+        let keys = "brokers: 3, config: { metric.reporters: 'planted:token' }, env: { A: 'planted:token' }, jvm: ['-Da=planted:token']";
         simulator.inventory = simulator.inventory.replace("brokers: 3", keys);
-        let warnings = deploy(&mut simulator).await.plan.warnings;
-        assert!(
-            warnings
-                .iter()
-                .any(|warning| warning.code == ErrorCode::SecretExposed)
-        );
+        deploy(&mut simulator).await;
         simulator.edit_host("a", |state| {
-            assert_eq!(state.files["/etc/kafka/server.properties"].mode, "0600")
+            let files = state.files.values();
+            let with_secret = files.filter(|file| file.text.contains("planted:token"));
+            let modes: Vec<&str> = with_secret.map(|file| file.mode.as_str()).collect();
+            assert!(modes.len() >= 3, "{modes:?}");
+            assert!(modes.iter().all(|mode| *mode == "0600"), "{modes:?}");
         });
     });
 }

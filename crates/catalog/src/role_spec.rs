@@ -172,6 +172,11 @@ pub enum CountRule {
         /// number. For services in which a single process can't make full use of a large host.
         #[serde(default)]
         per_host: bool,
+        /// The service with which the default is two instances, on three or more hosts behind SSH.
+        /// Such a cluster without that service must state the number. A deployed single instance
+        /// stays single. For roles with the only copy of data, and a fixed `true_if_several` setting.
+        #[serde(default)]
+        standby_with: Option<ServiceName>,
     },
     /// One instance on each host that `on:` in the inventory names; on all hosts if not given.
     Everywhere,
@@ -181,6 +186,18 @@ pub enum CountRule {
     /// One instance on each host of the first role of another service, which must be under `needs`.
     /// For services that serve another service on the same host.
     SameHostsAsService(ServiceName),
+}
+
+impl CountRule {
+    /// Returns the service with which the role gets a standby by default, if a cluster with this
+    /// many hosts behind SSH has room for one and for the quorum that chooses between the two.
+    #[must_use]
+    pub fn standby_service(&self, ssh_hosts: usize) -> Option<&ServiceName> {
+        match self {
+            Self::Key { standby_with, .. } if ssh_hosts >= 3 => standby_with.as_ref(),
+            _ => None,
+        }
+    }
 }
 
 fn default_min_count() -> u16 {

@@ -82,6 +82,9 @@ pub struct ReplicaPlacementGoal {
     pub internal: Option<u16>,
     /// The minimum number of replicas of all other topics. `None`: no change.
     pub at_least: Option<u16>,
+    /// The number of members before some join. Without `at_least`, a topic with that many replicas
+    /// could not have had more, and gets as many as the internal topics.
+    pub members_before: Option<u16>,
     /// The racks of members. Members that are not listed are separated by host.
     pub racks: BTreeMap<InstanceId, String>,
     /// Free disk space of members in bytes, where the caller knows it better than the service.

@@ -133,7 +133,7 @@ done
 set -f
 # awk reads swappiness: a numeric sysctl must be read with a single read(2), and the shell's `read` goes byte by byte.
 if [ -r /proc/sys/vm/swappiness ]; then texts=/proc/sys/vm/swappiness$nl/proc/swaps$nl$texts; fi
-if [ -r /proc/net/fib_trie ]; then texts=/proc/net/fib_trie$nl$texts; fi
+if [ -r /proc/net/fib_trie ]; then texts=/proc/net/fib_trie$nl/proc/net/arp$nl$texts; fi
 # shellcheck disable=SC2086
 QUOTING_STYLE=literal stat --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\0\n' $existing 2>/dev/null
 # shellcheck disable=SC2086
@@ -177,6 +177,7 @@ set -f
           if (line ~ /32 host LOCAL/) print "address\t" word[2]
           split(line, word, " ")
         }
+        else if (file == "/proc/net/arp") { if (split(line, word, " ") == 6 && word[3] != "0x0") print "mac\t" word[1] "\t" word[4] }
         else if (file == "/proc/swaps") { if (n == 1) print "swap\tyes" }
         else if ((bytes += length(line) + 2) > limit) { print "oversized\t" file; break }
         else { if (n == 0) print "text\t" file; print "|" line }

@@ -89,6 +89,9 @@ pub struct HostFacts {
     /// The host's own IPv4 addresses; empty if they are unknown.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub addresses: BTreeSet<Ipv4Addr>,
+    /// The MAC addresses of the machines on the host's links with which it has talked lately (ARP).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub mac_addresses: BTreeMap<Ipv4Addr, String>,
     /// The IPv4 addresses to which the host resolves the requested host names and its own name.
     pub resolves: BTreeMap<String, String>,
     /// Whether the host has `getent`. If so, a requested name that is missing in
@@ -141,6 +144,7 @@ impl HostFacts {
             store: BTreeSet::new(),
             used: BTreeSet::new(),
             addresses: BTreeSet::new(),
+            mac_addresses: BTreeMap::new(),
             damaged: BTreeMap::new(),
             markers: BTreeSet::new(),
             units: BTreeMap::new(),

@@ -150,6 +150,7 @@ struct FactsReader {
     store: BTreeSet<String>,
     used: BTreeSet<String>,
     addresses: BTreeSet<Ipv4Addr>,
+    mac_addresses: BTreeMap<Ipv4Addr, String>,
     markers: BTreeSet<String>,
     units: BTreeMap<String, UnitFact>,
     processes: BTreeMap<u32, ProcessUsage>,
@@ -188,6 +189,10 @@ impl FactsReader {
             }
             ["store", name] => _ = self.store.insert(name.to_owned()),
             ["address", address] => self.addresses.extend(address.parse::<Ipv4Addr>()),
+            ["mac", address, mac] => {
+                let entry = address.parse().map(|address| (address, mac.to_owned()));
+                self.mac_addresses.extend(entry);
+            }
             ["used", name] => _ = self.used.insert(name.to_owned()),
             ["marker", path] => _ = self.markers.insert(path.to_owned()),
             ["damaged", path] => _ = self.damaged_files.insert(path.to_owned()),
@@ -374,6 +379,7 @@ impl FactsReader {
             store: self.store,
             used: self.used,
             addresses: self.addresses,
+            mac_addresses: self.mac_addresses,
             damaged: BTreeMap::new(),
             markers: self.markers,
             units: self.units,

@@ -99,6 +99,8 @@ pub(crate) fn sanitize_facts(facts: &mut HostFacts, request: &FactsRequest) {
         addresses: _,
         looks_up: _,
         swappiness: _,
+        // Only compared.
+        mac_addresses: _,
         // Filled in later.
         clock_offset: _,
         damaged: _,

@@ -135,8 +135,7 @@ fn find_invalid_operand(step: &Step) -> Option<&String> {
         } => [hook, marker].into_iter().chain(user).collect(),
         Step::Unit { unit, .. } => vec![unit],
         Step::GiveBack { path, mode, owner } => vec![path, mode, owner],
-        Step::SudoersRule { path, .. }
-        | Step::Remove { path, .. }
+        Step::Remove { path, .. }
         | Step::RequireEmpty { path, .. }
         | Step::SetAside { path }
         | Step::RemoveEmpty { path } => vec![path],
@@ -300,7 +299,6 @@ fn step_call(
                 quote(after)
             )
         }
-        Step::SudoersRule { path, rule } => format!("put_sudoers {} {}", quote(path), quote(rule)),
         Step::Package { .. } => write_package_call(state_paths, n, step, functions),
         Step::Distribution {
             package,

@@ -234,23 +234,6 @@ set_sysctl() { # key before after
   printf '%s\n' "$3" >"$setting"
 }
 
-# A syntax error in one file can break sudo for everybody, so visudo checks the staged file first. sudo ignores the
-# staged file, because its name has a dot.
-put_sudoers() { # path rule
-  if [ -e "$1" ]; then
-    if [ "$(cat "$1")" = "$2" ]; then return 100; fi
-    echo "$1 exists already, with other rules" >&2
-    return 1
-  fi
-  sync_later "${1%/*}"
-  if printf '%s\n' "$2" >"$1.sdtd-new" && chmod 0440 "$1.sdtd-new" && visudo -c -f "$1.sdtd-new" >&2 &&
-    sync "$1.sdtd-new" && mv "$1.sdtd-new" "$1"; then
-    return 0
-  fi
-  rm -f "$1.sdtd-new"
-  return 1
-}
-
 make_link() { # path new-target old-target; the old target is empty if the plan saw no link
   now=$(readlink "$1")
   if { [ "$now" != "$2" ] && [ "$now" != "$3" ]; } || { [ -z "$now" ] && [ -e "$1" ]; }; then

@@ -64,7 +64,7 @@ async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Resu
             {
                 reassignment::wait_for_ongoing_moves(&client, topic).await?;
             }
-            topics::apply_planned_change(&client, change).await
+            topics::apply_planned_change(&client, change, &node_ids(brokers_of(request))).await
         }
         ServiceChange::Login(login, permissions) => {
             wait_for_all_brokers(request).await?;

@@ -333,14 +333,6 @@ pub enum Step {
         /// The desired value of the kernel setting.
         after: String,
     },
-    /// A rule for sudo in a file of its own, which is put in place only if `visudo` accepts it. The
-    /// ledger does not list it: other clusters, and the run that destroys this one, need it too.
-    SudoersRule {
-        /// The path of the sudoers file.
-        path: String,
-        /// The sudoers rule, which is the file's only line.
-        rule: String,
-    },
     /// A package: uploaded if missing, verified, unpacked in a temporary directory, and renamed
     /// into the store.
     Package {
@@ -541,7 +533,6 @@ impl fmt::Display for Step {
                 format_rough_duration(spec.life)
             ),
             Self::Sysctl { key, after, .. } => write!(f, "kernel setting {key}={after}"),
-            Self::SudoersRule { path, .. } => write!(f, "rule for sudo in {path}"),
             Self::Package { name, version, .. } => write!(f, "package {name} {version}"),
             Self::Distribution { package, quiet, .. } => {
                 write!(f, "distribution package {package}")?;

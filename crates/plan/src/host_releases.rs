@@ -19,14 +19,17 @@ use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 use crate::packages::{apt_packages, package_link, packages_needed_on};
 use crate::planning_context::planned_placement;
+use crate::transitions::default_standbys::keep_single_instances;
 use crate::transitions::kept_versions::{agreed_version, keep_recorded_versions};
 
 /// Resolves the versions that the inventory leaves open: to the recorded versions, else to those of
-/// the hosts' release. Then adds the older packages that these versions need.
+/// the hosts' release. Then adds the older packages that these versions need. A service that
+/// runs without a default standby keeps that too.
 ///
 /// Returns whether the services changed; the facts may then lack some of their files.
 pub fn choose_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) -> bool {
     let before = cluster.services.clone();
+    keep_single_instances(cluster, catalog, facts);
     take_versions_of_releases(cluster, catalog, facts);
     keep_recorded_versions(cluster, catalog, facts);
     // Version constraints that can't be met were already reported when the inventory was read.

@@ -65,19 +65,19 @@ pub use check::free_space::free_bytes;
 pub use check::memory_budget::planned_memory_budgets;
 pub use check::security_notes::pending_security_notes;
 pub use check::{
-    CheckKind, CheckVerdict, ConnectionFailure, HostCheck, PackageContent, RequiredConnection,
-    apt_package_check, connection_checks, foreign_thing_problems, group_equal_checks,
-    missing_apt_packages, missing_perl_check, native_code_checks, operator_access_check,
-    problems_with_verdict, sudo_password_check,
+    AdmissionTarget, CheckKind, CheckVerdict, ConnectionFailure, HostCheck, PackageContent,
+    RequiredConnection, apt_package_check, connection_checks, foreign_thing_problems,
+    group_equal_checks, list_admission_targets, missing_apt_packages, missing_perl_check,
+    native_code_checks, problems_with_verdict, sudo_password_check,
 };
 pub use desired::DesiredFile;
 pub use host_releases::{choose_versions, release_change_warnings};
 pub use hosts::current_instances::agreed_record;
+pub use hosts::firewall::{has_firewall, list_host_addresses};
 pub use hosts::paths::{HostPaths, is_hook_path};
 pub use hosts::platform::{host_platform, release_with_python};
 pub use hosts::preflight_fixes::PreflightFix;
 pub use hosts::role_moves::{InterruptedMoves, interrupted_moves};
-pub use hosts::sudoers::{SudoUsers, sudoers_rule};
 pub use input::plan_options::{PlanOptions, SecurityAction};
 pub use input::roll_options::{RollOptions, roll_option_refusals};
 pub use input::{PlanError, PlanInput};
@@ -85,7 +85,7 @@ pub use observation::{Dispute, HostQuery, Observation};
 pub use operations::destroy::{DataRemoval, plan_destroy};
 pub use operations::dynamic_config_questions::dynamic_config_questions;
 pub use operations::facts_requests::facts_requests;
-pub use operations::host_fixes::{plan_fixes, plan_sudoers_rules};
+pub use operations::host_fixes::plan_fixes;
 pub use operations::jobs::plan_job_action;
 pub use operations::maintenance::{plan_start_host, plan_stop_host, plan_stops};
 pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, plan_stop};

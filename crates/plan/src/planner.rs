@@ -67,6 +67,7 @@ use crate::records::unlisted_topics::unlisted_topic_warnings;
 use crate::stage_planner::{
     StageSources, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
+use crate::transitions::default_standbys::missing_standby_refusals;
 use crate::transitions::finalization::{finalization_spec, versions_not_finalized};
 use crate::transitions::host_replacement;
 use crate::transitions::migrations;
@@ -104,6 +105,7 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
 fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut refused = migrations::migration_refusals(input);
     refused.extend(removal_refusals(input));
+    refused.extend(missing_standby_refusals(input));
     if are_all_records_damaged(input.facts) {
         refused.extend(with_final_phase(input, |input, context| {
             let desired = desired_instances(input, context)?;
@@ -295,12 +297,7 @@ fn is_worth_a_warning(check: &HostCheck, input: PlanInput<'_>, plan: &Plan) -> b
     // These warnings concern what the plan itself exposes, overcommits, or leaves undone.
     let is_about_the_plan = matches!(
         check.code,
-        Some(
-            ErrorCode::SecretExposed
-                | ErrorCode::OutsideAccess
-                | ErrorCode::MarkedBlockDamaged
-                | ErrorCode::MemoryTooSmall
-        )
+        Some(ErrorCode::OutsideAccess | ErrorCode::MarkedBlockDamaged | ErrorCode::MemoryTooSmall)
     );
     let facts = input.facts.get(&check.host);
     is_about_the_plan

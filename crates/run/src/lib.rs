@@ -17,8 +17,11 @@
 //! - [`exec`] runs the waves of a plan, and `jobs` its changes of jobs. Neither makes choices.
 //! - [`verify`] runs the probes of instances, quorums and services.
 //!
+//! Beside these stages, [`admission`] lets the operator's machine through the firewall.
+//!
 //! Nothing here prints. Progress goes out as events, and questions go to an [`apply::Operator`].
 
+pub mod admission;
 pub mod apply;
 mod error;
 pub mod exec;

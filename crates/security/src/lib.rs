@@ -23,7 +23,7 @@ mod tunnel_identity;
 pub use authority::IssuedCertificate;
 pub use credentials::{ClientIdentity, Credentials, TlsDialer};
 pub use secret_store::{SecretStore, forbid_core_files};
-pub use secrets::ClusterSecrets;
+pub use secrets::{ClusterSecrets, SUDO_PASSWORD_VARIABLE, sudo_password_needs_mask};
 pub use tunnel_identity::TunnelIdentity;
 
 #[expect(

@@ -27,12 +27,25 @@ pub struct ClusterSecrets {
     authorities: Vec<CertificateAuthority>,
 }
 
+/// The variable with sudo's password for all hosts. With `_PI1` at its end, it is for the host `pi1`.
+pub const SUDO_PASSWORD_VARIABLE: &str = "SDTD_SUDO_PASSWORD";
+
+/// Whether a password of sudo is masked. It reaches no service and no log, and a short one is often
+/// the name of the user or the cluster, where the mask would give it away.
+#[must_use]
+pub fn sudo_password_needs_mask(password: &str) -> bool {
+    password.chars().count() > 3
+}
+
 impl ClusterSecrets {
     /// Returns all values that no output may show.
     #[must_use]
     pub fn values_to_mask(&self) -> Vec<String> {
         let keys = self.authorities.iter().map(|authority| &authority.key);
-        keys.chain(self.variables.values())
+        let variables = self.variables.iter().filter(|(name, value)| {
+            !name.starts_with(SUDO_PASSWORD_VARIABLE) || sudo_password_needs_mask(value)
+        });
+        keys.chain(variables.map(|(_, value)| value))
             .chain(self.passwords.values())
             .cloned()
             .collect()

@@ -83,9 +83,7 @@ pub async fn report_outcome(
     match outcome {
         RunOutcome::NoPlan(failure) => {
             let headline = match request.action {
-                RequestedAction::Destroy(_)
-                | RequestedAction::FixHosts
-                | RequestedAction::AddSudoersRules(_) => UNCHANGED_HEADLINE,
+                RequestedAction::Destroy(_) | RequestedAction::FixHosts => UNCHANGED_HEADLINE,
                 _ => "no plan could be made; nothing was changed",
             };
             Err(run.fail(failure, headline).await)

@@ -15,6 +15,7 @@ use sdtd_monitor::Collector;
 use sdtd_plan::agreed_record;
 use sdtd_plan_model::ClusterView;
 use sdtd_run::Observed;
+use sdtd_run::admission::admit_operator;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::verify::Prober;
 
@@ -78,6 +79,8 @@ pub(crate) async fn with_opened_inventory(
     } else if let Err(error) = observed.refuse_taken_hosts() {
         Err(CommandFailure::from(error).into())
     } else {
+        // These commands go through SSH, so they need no warning where this fails.
+        admit_operator(&run.session, &observed).await;
         work(&run, &observed).await
     };
     run.close().await;

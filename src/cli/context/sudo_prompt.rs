@@ -6,9 +6,8 @@ use std::io;
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_plan::SudoUsers;
-use sdtd_run::fleet::{AskPassword, ConnectResult, Variables, is_password_variable};
-use sdtd_security::SecretStore;
+use sdtd_run::fleet::{AskPassword, ConnectResult, SudoUsers, Variables, is_password_variable};
+use sdtd_security::{SecretStore, sudo_password_needs_mask};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::report::{self, TerminalScreen};
@@ -22,7 +21,13 @@ pub fn stored_passwords(global: &GlobalArgs, store: &SecretStore) -> Variables {
     let mut variables = store.secrets().variables.clone();
     variables.extend(std::env::vars().filter(|(_, value)| !value.is_empty()));
     variables.retain(|name, _| is_password_variable(name));
-    report::hide_secrets(variables.values().cloned().collect());
+    report::hide_secrets(
+        variables
+            .values()
+            .filter(|text| sudo_password_needs_mask(text))
+            .cloned()
+            .collect(),
+    );
     if global.ask_sudo_password {
         variables.clear();
     }
@@ -67,6 +72,8 @@ fn ask_password(users: &SudoUsers, reason: Option<String>) -> io::Result<String>
     let reason = reason.map(|reason| format!("{reason}.\n"));
     let reason = reason.unwrap_or_default();
     let password = report::ask_secret(&format!("{reason}sudo password for {names} on {hosts}: "))?;
-    report::hide_secrets(vec![password.clone()]);
+    if sudo_password_needs_mask(&password) {
+        report::hide_secrets(vec![password.clone()]);
+    }
     Ok(password)
 }

@@ -183,7 +183,6 @@ fn describe_step(step: &Step) -> Section {
             format!("certificate {path}"),
             format!("{} {:?}", spec.subject, spec.names),
         ),
-        Step::SudoersRule { path, rule } => (format!("rule in {path}"), rule.clone()),
         Step::Sysctl { key, after, .. } => (format!("kernel setting {key}={after}"), String::new()),
         Step::Block { path, after, .. } => (
             format!("block in {path}"),

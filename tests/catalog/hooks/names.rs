@@ -3,6 +3,10 @@
 use sdtd_testkit::ShellTest;
 
 const DEBIAN_HOSTS: &str = "127.0.0.1 localhost\n127.0.1.1 pi1.lan pi1\n10.0.0.9 printer # mine\n";
+/// As in `/proc/net/arp`. The last machine is a stranger, and the others are pi2.
+const NEIGHBOURS: &str = "10.0.0.2 0x1 0x2 02:00:00:00:00:02 * eth0
+10.0.0.22 0x1 0x2 02:00:00:00:00:02 * eth0
+10.0.0.66 0x1 0x2 02:00:00:00:00:66 * eth0\n";
 
 /// The host pi1. Its fake `getent` answers from the file `answers`, and its addresses are in the file
 /// `own`, with the source of all routes first.
@@ -21,6 +25,9 @@ impl Host {
                 &format!(
                     "cluster=c names='{names}' own_name={own} floating_address=10.0.0.100 units=db readers=proxy
                     hosts_file={folder}/etc/hosts nsswitch_file={folder}/nsswitch resolved_socket=/none
+                    arp_file={folder}/arp
+                    perl() {{ :; }}
+                    sleep() {{ :; }}
                     getent() {{ [ \"$2\" = 'hosts:mdns4 [NOTFOUND=return] dns' ] && grep \" $4$\" {folder}/answers; }}
                     timeout() {{ shift; \"$@\"; }}
                     hostname() {{ cat {folder}/own; }}
@@ -29,6 +36,7 @@ impl Host {
                 ),
             );
             test.write("own", "10.0.0.1");
+            test.write("arp", NEIGHBOURS);
             Self(test)
         })
     }
@@ -71,6 +79,21 @@ fn a_new_address_is_followed_and_reloads_the_load_balancer() {
 
         assert_eq!(lines, ["10.0.0.1 pi1.local", "10.0.0.22 pi2.local"]);
         assert_eq!(host.0.read("calls"), "try-reload-or-restart proxy\n");
+    }
+}
+
+#[test]
+fn another_machine_with_the_same_name_is_only_followed_after_a_deploy() {
+    for host in Host::in_each_shell("pi1.local pi2.local") {
+        let expected = host.run("refresh", BOTH);
+        assert_eq!(host.run("refresh", "10.0.0.66 pi2.local"), expected);
+
+        host.0.write("names/given", "pi2.local 10.0.0.66\n");
+        assert_eq!(
+            host.run("load", "10.0.0.66 pi2.local")[1],
+            "10.0.0.66 pi2.local"
+        );
+        assert_eq!(host.run("refresh", BOTH)[1], "10.0.0.66 pi2.local");
     }
 }
 

@@ -1,4 +1,4 @@
-//! `sdtd shell`, `sdtd connect` and the notebook, on hosts whose firewall admits nothing but SSH.
+//! `sdtd shell`, `sdtd connect` and the notebook, on hosts behind their firewall.
 
 pub mod all_services;
 pub mod faults;
@@ -9,7 +9,7 @@ use crate::support::lab::{address, ssh_config};
 fn inventory(hosts: usize, rest: &str) -> String {
     let config = ssh_config();
     let mut text = format!(
-        "cluster: lab\nssh: {{ config: {}, user: pw }}\nfirewall: {{}}\nhosts:\n",
+        "cluster: lab\nssh: {{ config: {}, user: pw }}\nhosts:\n",
         config.display()
     );
     for host in (1..=hosts).map(|n| format!("pi{n}")) {

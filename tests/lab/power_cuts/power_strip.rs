@@ -21,7 +21,8 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// How many lines a client must have printed before a cut; nearly each is an acknowledgement.
 const MIN_CLIENT_LINES: usize = 150;
 /// Behaves like upstream's default, which leaves flushing to the kernel's writeback.
-const NO_FLUSH_CONFIG: &str = "config: { log.flush.interval.ms: 3600000 }";
+const NO_FLUSH_CONFIG: &str =
+    "config: { log.flush.interval.messages: 1000000000, log.flush.interval.ms: 3600000 }";
 
 /// Runs a client that writes each line of its stdin, and cuts the hosts' power after `duration`.
 /// Returns what the client has printed; the hosts are still off.
@@ -97,8 +98,10 @@ fn cut_under_kcat(lab: &mut Lab, cli: &Cli, hosts: &[&str], duration: Duration) 
     (acknowledged.len(), acknowledged.difference(&stored).count())
 }
 
-pub fn default_flush_interval_loses_a_few_seconds_and_status_warns(lab: &mut Lab) {
+pub fn a_topic_that_opts_out_loses_a_few_seconds_and_status_warns(lab: &mut Lab) {
     let cli = deploy(lab, &BOARDS, ZOOKEEPER_SERVICES);
+    let opt_out = format!("sdtd topics alter {TOPIC} --config flush.messages=1000000 --yes");
+    run_with_timeout(&mut cli.shell(&opt_out), 60).assert_success();
     // `status` must not warn after a cut of a single host, nor after a cut that follows a clean
     // stop.
     lab.run(&["unplug", "pi2"]);

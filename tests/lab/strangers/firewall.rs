@@ -1,11 +1,11 @@
-//! `firewall:` is switched on under load, and follows the cluster until it is destroyed.
+//! The firewall is switched on under load, and follows the cluster until it is destroyed.
 
 use crate::support::cli::Cli;
 use crate::support::dashboard::wait_for;
 use crate::support::lab::Lab;
 use crate::support::load::Load;
 
-use super::{STRANGER, assert_reachable, inventory, reachable_ports, run};
+use super::{STRANGER, assert_reachable, inventory, reachable_ports, run, try_run};
 
 const SERVICES: &str = "services:
   zookeeper: { servers: [pi1], heap: 128M }
@@ -18,7 +18,7 @@ const IPV6_ADDRESS: &str = "fd77::1";
 pub fn only_allowed_clients_connect_while_the_cluster_changes(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let path = cli.write_inventory(&inventory(3, SERVICES));
+    let path = cli.write_inventory(&inventory(3, &format!("{SERVICES}firewall: off\n")));
     let warning = "anyone on this network can read, write and delete all topics through kafka";
     for command in ["check", "deploy", "security status"] {
         run(&cli, command).assert_contains(&[warning, "firewall:"]);
@@ -36,6 +36,7 @@ pub fn only_allowed_clients_connect_while_the_cluster_changes(lab: &mut Lab) {
 
     let mut load = Load::start(&cli, &path, "guarded");
     load.mark_begin();
+    assert_connected_stranger_stops_the_deploy(lab, &cli);
     cli.write_inventory(&inventory(3, &format!("{SERVICES}{FIREWALL}")));
     run(&cli, "security status").assert_contains(&[warning]);
     run(&cli, "deploy").assert_contains(&["anyone at 10.77.0.254 can read", "Restart  nothing"]);
@@ -75,17 +76,23 @@ pub fn only_allowed_clients_connect_while_the_cluster_changes(lab: &mut Lab) {
     );
 }
 
-/// The firewall allows no client, not even this machine. Then the hosts get new addresses.
+fn assert_connected_stranger_stops_the_deploy(lab: &Lab, cli: &Cli) {
+    let client = "bash -c 'exec 3<>/dev/tcp/10.77.0.2/9092; sleep 600'";
+    lab.on(STRANGER, &format!("systemd-run --unit client {client}"));
+    cli.write_inventory(&inventory(3, SERVICES));
+    try_run(cli, "deploy")
+        .assert_code(6)
+        .assert_contains(&["firewall: { allow: { kafka: [10.77.0.5] } }"]);
+    assert_eq!(lab.on("pi1", "nft list tables"), "");
+    lab.on(STRANGER, "systemctl stop client");
+}
+
 pub fn sdtd_works_through_ssh_and_follows_new_addresses(lab: &mut Lab) {
     lab.reset_hosts();
     let cli = Cli::new();
-    let rest = "firewall: {}\nservices:\n  kafka: { mode: kraft, controllers: [pi1], brokers: 2, heap: 256M }\n";
-    let refused = "pi1, pi2, pi3: your SSH connection comes from 10.77.0.254, and browsers";
-    let allowing = rest.replace("{}", "{ allow: { kafka: [10.77.0.0/24] } }");
-    cli.write_inventory(&inventory(3, &allowing));
-    assert!(!run(&cli, "check").combined().contains("SDTD-CHECK-13"));
+    let rest = "services:\n  kafka: { mode: kraft, controllers: [pi1], brokers: 2, heap: 256M }\n";
     cli.write_inventory(&inventory(3, rest));
-    run(&cli, "check").assert_contains(&[refused, "SDTD-CHECK-13"]);
+    run(&cli, "check");
     run(&cli, "deploy");
     run(&cli, "topics create notes");
     run(&cli, "produce notes kept");
@@ -102,7 +109,7 @@ pub fn sdtd_works_through_ssh_and_follows_new_addresses(lab: &mut Lab) {
     run(&cli, "consume notes --from beginning").assert_contains(&["kept"]);
     assert_eq!(reachable_ports(lab, "10.77.0.21"), [22].into());
 
-    cli.write_inventory(&moved.replace("firewall: {}\n", ""));
+    cli.write_inventory(&format!("{moved}firewall: off\n"));
     run(&cli, "deploy").assert_contains(&["remove the firewall", "anyone on this network"]);
     assert_eq!(lab.on("pi1", "nft list tables"), "");
 }

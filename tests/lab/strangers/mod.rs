@@ -1,6 +1,7 @@
 //! Attacks by untrusted hosts on the network, and by compromised services.
 
 pub mod all_services;
+pub mod defaults;
 pub mod firewall;
 pub mod links;
 

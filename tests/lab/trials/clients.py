@@ -64,8 +64,7 @@ class Kafka(Client):
 
         admin = AdminClient(self.settings)
         if self.topic not in admin.list_topics(timeout=TIMEOUT).topics:
-            # The brokers sync each message. This topic does not, and no inventory says so.
-            admin.create_topics([NewTopic(self.topic, 3, 3, config={"flush.messages": "1000000"})])[self.topic].result()
+            admin.create_topics([NewTopic(self.topic, 3, 3)])[self.topic].result()
 
     def encode(self, number):
         return str(number)

@@ -23,19 +23,11 @@ impl Trial<'_> {
         let only = join_options(&subjects, |subject| format!("--only {}", subject.service));
         self.operate(&writers, &format!("restart {only}"));
         self.add_host("pi4");
-        for added in [1, 0] {
-            let roles = join_options(
-                &subjects,
-                |Subject {
-                     service,
-                     role,
-                     members,
-                     ..
-                 }| {
-                    format!("--role {service}.{role}={}", members.unwrap() + added)
-                },
-            );
-            self.operate(&writers, &format!("scale {roles}"));
+        let before = self.read_inventory();
+        let grown = subjects.iter().fold(before.clone(), add_fourth_member);
+        for inventory in [grown, before] {
+            self.cli.write_inventory(&inventory);
+            self.operate(&writers, "deploy");
         }
         self.replace_victim(&writers);
 
@@ -72,8 +64,12 @@ impl Trial<'_> {
         report_progress(&format!("{command}: {took:.0?}"));
     }
 
+    fn read_inventory(&self) -> String {
+        std::fs::read_to_string(self.cli.path("inventory.yaml")).unwrap()
+    }
+
     fn add_host(&self, host: &str) {
-        let text = std::fs::read_to_string(self.cli.path("inventory.yaml")).unwrap();
+        let text = self.read_inventory();
         let entry = format!(
             "\nhosts: {{ {host}: {{ address: {}, memory: 8G }},",
             address(host)
@@ -120,6 +116,12 @@ impl Trial<'_> {
             assert_eq!(self.lab.try_on(host, leftovers).stdout, "", "{host}");
         }
     }
+}
+
+fn add_fourth_member(inventory: String, subject: &Subject) -> String {
+    let members = subject.members.unwrap();
+    assert_eq!(inventory.matches(members).count(), 1, "{members}");
+    inventory.replace(members, &members.replace(']', ", pi4]"))
 }
 
 fn join_options(subjects: &[Subject], format: impl Fn(&Subject) -> String) -> String {

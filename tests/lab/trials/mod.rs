@@ -98,6 +98,17 @@ pub fn influxdb_outlives_power_cuts(lab: &mut Lab) {
         .cut_power(&[VICTIM]);
 }
 
+pub fn kafka_and_cassandra_lose_nothing_in_ten_power_cuts(lab: &mut Lab) {
+    const SYNCED: Stack = Stack {
+        name: "synced",
+        subjects: &[subjects::KAFKA, subjects::CASSANDRA],
+    };
+    let mut trial = Trial::begin(lab, &SYNCED);
+    for _ in 0..10 {
+        trial = trial.cut_power(&BOARDS);
+    }
+}
+
 /// Runs all scripts of `cases/`, also after one has failed.
 pub fn cases_of_single_services(lab: &mut Lab) {
     let trial = Trial::begin(lab, &pipelines::STACK);
@@ -124,7 +135,7 @@ fn trial_path(name: &str) -> PathBuf {
 }
 
 /// The interpreter that `python3` is in the project's folder, where `.python-version` applies.
-static PYTHON: LazyLock<String> = LazyLock::new(|| {
+pub(super) static PYTHON: LazyLock<String> = LazyLock::new(|| {
     let mut python = Command::new("python3");
     python.current_dir(project_path(""));
     python.args(["-c", "import sys; print(sys.executable, end='')"]);
@@ -132,7 +143,7 @@ static PYTHON: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Installs the clients' libraries unless they are there, and returns their folder.
-fn install_libraries() -> PathBuf {
+pub(super) fn install_libraries() -> PathBuf {
     let requirements = trial_path("requirements.txt");
     let pins = std::fs::read_to_string(&requirements).unwrap();
     let digest = sdtd_model::digest::sha256_hex(&format!("{}\n{pins}", *PYTHON));

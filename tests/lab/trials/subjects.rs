@@ -22,8 +22,8 @@ pub struct Subject {
     pub damage: Result<&'static str, &'static str>,
     /// How data stop flowing while all processes live, or why none flow.
     pub stall: Result<Stall, &'static str>,
-    /// How many members the role has, or why the service makes no journey.
-    pub members: Result<u32, &'static str>,
+    /// The role's members as the stack's inventory has them, or why the service makes no journey.
+    pub members: Result<&'static str, &'static str>,
     /// Whether no write fails while members restart, join and leave.
     pub hides_changes: bool,
     /// For how long writes may pause in the journey, on a machine that does nothing else.
@@ -66,13 +66,21 @@ pub const ONE_COPY: &str = "files have one copy, which only a backup brings back
 const NO_POINTS: Stall = Stall::Drop("meta skuid sdtd-telegraf ip saddr 10.77.0.1 tcp dport 9092");
 const NO_APP: Stall = Stall::Drop("meta skuid haproxy tcp dport 8000");
 
-const KAFKA: Subject = Subject {
+pub const KAFKA: Subject = Subject {
     members: Err("has journeys of its own"),
     wave: 1,
-    max_lost: usize::MAX,
     damage: Ok("zero /var/lib/kafka/*/*-offset-checkpoint"),
     stall: Ok(Stall::Drop("meta skuid kafka oifname != lo tcp dport 9092")),
     ..subject("kafka", "Kafka with ZooKeeper", "broker")
+};
+
+pub const CASSANDRA: Subject = Subject {
+    damage: Ok("zero $(find /var/lib/cassandra/server/data/system -name '*.db' -size +0)"),
+    stall: Ok(Stall::Drop("tcp dport 7000")),
+    members: Ok("servers: [pi1, pi2, pi3]"),
+    hides_changes: true,
+    max_pause_ms: Some(10_000),
+    ..subject("cassandra", "Cassandra", "server")
 };
 
 const INFLUXDB: Subject = Subject {
@@ -118,7 +126,7 @@ pub const PIPELINES: &[Subject] = &[
     Subject {
         damage: Err("its state is in Kafka"),
         stall: Ok(Stall::Drop("meta skuid connect tcp dport 5432")),
-        members: Ok(2),
+        members: Ok("workers: [pi1, pi3]"),
         is_exactly_once: true,
         ..subject("connect", "Kafka Connect", "worker")
     },
@@ -139,7 +147,7 @@ pub const PIPELINES: &[Subject] = &[
         wave: 1,
         damage: Ok("zero /var/lib/sdtd-postgresql/server/main/global/pg_control"),
         stall: Ok(Stall::Drop("meta skuid postgresql tcp dport 5432")),
-        members: Ok(2),
+        members: Ok("postgresql: { <<: *each, servers: [pi1, pi2]"),
         max_pause_ms: Some(30_000),
         ..subject("postgresql", "PostgreSQL", "server")
     },
@@ -164,14 +172,14 @@ pub const STORES: &[Subject] = &[
             "sdtd shell hdfs -- hdfs dfsadmin -safemode enter",
             "sdtd shell hdfs -- hdfs dfsadmin -safemode leave",
         )),
-        members: Ok(3),
+        members: Ok("datanodes: [pi1, pi2, pi3]"),
         ..subject("hdfs", "HDFS", "datanode")
     },
     Subject {
         max_lost: MAX_ROWS_PER_CHUNK,
         damage: Err("its data are in HDFS"),
         stall: Ok(STUCK_REGION),
-        members: Ok(2),
+        members: Ok("regionservers: [pi1, pi2]"),
         hides_changes: true,
         ..subject("hbase", "HBase", "regionserver")
     },
@@ -182,28 +190,21 @@ pub const STORES: &[Subject] = &[
         )),
         ..subject("hbase-gateway", "HBase's REST server", "rest")
     },
-    Subject {
-        damage: Ok("zero $(find /var/lib/cassandra/server/data/system -name '*.db' -size +0)"),
-        stall: Ok(Stall::Drop("tcp dport 7000")),
-        members: Ok(3),
-        hides_changes: true,
-        max_pause_ms: Some(10_000),
-        ..subject("cassandra", "Cassandra", "server")
-    },
+    CASSANDRA,
 ];
 
 pub const JOBS: &[Subject] = &[
     Subject {
         damage: Err("its state is in HDFS"),
         stall: Ok(Stall::Drop("meta skuid flink tcp dport 9092")),
-        members: Ok(2),
+        members: Ok("taskmanagers: [pi1, pi2]"),
         is_exactly_once: true,
         ..subject("flink", "Flink", "taskmanager")
     },
     Subject {
         damage: Err("its state is in HDFS"),
         stall: Ok(Stall::Drop("meta skuid spark tcp dport 9092")),
-        members: Ok(2),
+        members: Ok("workers: [pi1, pi2]"),
         ..subject("spark", "Spark", "worker")
     },
     Subject {

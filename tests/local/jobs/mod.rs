@@ -61,6 +61,19 @@ pub fn spark_runs_a_job_in_python() {
     deploy(&cli);
     assert_job_prints(&cli, "sum", "hello tried ******** 999000");
     assert_no_stray_configuration(&cli);
+    assert_master_asks_for_a_password(&cli);
+}
+
+/// Asks the master as another user of this machine would, who can't read the configuration.
+fn assert_master_asks_for_a_password(cli: &Cli) {
+    let master = format!("spark://{}:7077", address(20 + 3 * cluster_index(cli), 0));
+    let script = format!(
+        "stat -c %a $(grep -rl spark.authenticate.secret local/tried/n1/etc/spark --include '*.conf') | sort -u
+        java -cp 'local/tried/n1/opt/spark/jars/*' org.apache.spark.deploy.Client kill {master} none 2>&1"
+    );
+    let output = run_with_timeout(&mut cli.shell(&script), 120);
+    assert_eq!(output.stdout.lines().next(), Some("600"), "{output}");
+    output.assert_contains(&["Unknown message type"]);
 }
 
 pub fn spark_runs_jobs_in_sql_and_from_a_jar() {

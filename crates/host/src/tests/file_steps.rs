@@ -220,39 +220,6 @@ fn sysctl_changed_since_the_plan_is_not_written() {
 }
 
 #[test]
-fn sudoers_rule_is_installed_only_if_visudo_accepts_it() {
-    // The old content, the exit code of visudo, the expected status, and the expected content.
-    let cases = [
-        (None, 0, STEP_CHANGED, Some("rule\n")),
-        (None, 1, STEP_FAILED, None),
-        (Some("rule\n"), 0, "@sdtd 1 ok", Some("rule\n")),
-        (Some("theirs\n"), 0, STEP_FAILED, Some("theirs\n")),
-    ];
-    for (before, code, answer, after) in cases {
-        for test in ShellTest::in_each_shell() {
-            fs::create_dir(test.path("sudoers.d")).unwrap();
-            if let Some(text) = before {
-                test.write("sudoers.d/pi", text);
-            }
-            test.write_program("visudo", &format!("grep -qx rule \"$3\" && exit {code}"));
-            let step = Step::SudoersRule {
-                path: test.path_text("sudoers.d/pi"),
-                rule: "rule".to_owned(),
-            };
-
-            let out = test.run(&steps_text(&test, &[step]));
-            let case = format!("{}: {before:?}: {out:?}", test.shell_name());
-            assert_eq!(out.stdout.trim_end(), answer, "{case}");
-            let files = test.list("sudoers.d").into_iter();
-            let texts: Vec<_> = files
-                .map(|name| test.read(&format!("sudoers.d/{name}")))
-                .collect();
-            assert_eq!(texts, Vec::from_iter(after), "{case}");
-        }
-    }
-}
-
-#[test]
 fn private_key_replaces_any_old_key_with_mode_0600() {
     for test in ShellTest::in_each_shell() {
         for there in [None, Some("an older key\n")] {

@@ -257,6 +257,10 @@ pub struct Service {
     pub libraries: BTreeMap<ServiceName, LibraryPackage>,
     /// The number of instances of each role, or their hosts.
     pub roles: IndexMap<RoleName, RolePlacement>,
+    /// The roles whose number the inventory leaves open although they should have a standby, each
+    /// with the service that a standby needs.
+    #[serde(skip)]
+    pub default_standbys: BTreeMap<RoleName, ServiceName>,
     /// How many instances of a role a host may have, for roles that allow several.
     pub per_host: u16,
     /// The heap or cache in MiB; by default it is computed from the host's memory.

@@ -7,13 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::ServiceName;
 
-/// The networks from which clients may connect. The cluster's own hosts always may.
+/// The networks from which clients may connect. The cluster's own hosts always may, and so may
+/// the machines that have run sdtd lately.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Firewall {
     /// The networks that may reach every service.
     pub all: Vec<IpNet>,
     /// The networks that may reach a particular service or app.
     pub by_service: BTreeMap<ServiceName, Vec<IpNet>>,
+    /// Whether the inventory has no `firewall:`, so that nobody has decided who is refused.
+    #[serde(skip)]
+    pub is_default: bool,
 }
 
 impl Firewall {

@@ -16,23 +16,51 @@ use crate::yaml::tree::{YamlNode, YamlValue};
 /// The key under `allow:` that stands for every service.
 const ALL_SERVICES_KEY: &str = "all";
 
-/// Reads `firewall:`. Returns `None` if the key is missing or not a map, or if all hosts are local.
+/// Reads `firewall:`. Returns `None` if it is off, or if all hosts are local.
 pub(crate) fn read_firewall(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
     hosts: &HostMap,
     services: &ServiceMap,
 ) -> Option<Firewall> {
-    let entry = root.entry("firewall")?;
-    if matches!(entry.node.value, YamlValue::Scalar(_) | YamlValue::Seq(_)) {
-        let help = "write `firewall: { allow: [192.168.1.0/24] }` with the networks of your \
-                    clients. For no firewall, remove the key";
-        reader.report_not_a_map(&entry.node, "`firewall`", help);
+    let mut connections = hosts.values().map(|host| &host.connection);
+    let is_local = connections.all(|connection| matches!(connection, HostConnection::Local { .. }));
+    let Some(entry) = root.entry("firewall") else {
+        return (!is_local).then(|| Firewall {
+            is_default: true,
+            ..Firewall::default()
+        });
+    };
+
+    let firewall = match &entry.node.value {
+        YamlValue::Scalar(scalar) if scalar.text == "off" => return None,
+        YamlValue::Scalar(scalar) if scalar.text == "on" => Firewall::default(),
+        YamlValue::Scalar(_) | YamlValue::Seq(_) => {
+            let cause = format!("`firewall` cannot be {}", describe_value(&entry.node));
+            let help = "write `on`, `off`, or `{ allow: [192.168.1.20] }` with the addresses of \
+                        your clients";
+            let finding = Finding::error(ErrorCode::InvalidValue, entry.node.span, cause);
+            reader.add_finding(finding.with_help(help));
+            return None;
+        }
+        _ => read_allowed_clients(reader, &entry.node, services),
+    };
+    if is_local {
+        let cause = "`firewall` has no effect on local hosts";
+        let finding = Finding::warning(ErrorCode::KeyWithoutEffect, entry.key_span, cause);
+        reader.add_finding(finding.with_help("remove it"));
         return None;
     }
+    Some(firewall)
+}
 
+fn read_allowed_clients(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    services: &ServiceMap,
+) -> Firewall {
     let mut firewall = Firewall::default();
-    for allow in reader.known_entries(&entry.node, "`firewall`", keys::FIREWALL) {
+    for allow in reader.known_entries(node, "`firewall`", keys::FIREWALL) {
         let YamlValue::Map(entries) = &allow.node.value else {
             firewall.all = read_networks(reader, &allow.node);
             continue;
@@ -52,15 +80,7 @@ pub(crate) fn read_firewall(
             }
         }
     }
-
-    let mut connections = hosts.values().map(|host| &host.connection);
-    if connections.all(|connection| matches!(connection, HostConnection::Local { .. })) {
-        let cause = "`firewall` has no effect on local hosts";
-        let finding = Finding::warning(ErrorCode::KeyWithoutEffect, entry.key_span, cause);
-        reader.add_finding(finding.with_help("remove it"));
-        return None;
-    }
-    Some(firewall)
+    firewall
 }
 
 fn read_networks(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Vec<IpNet> {

@@ -24,7 +24,9 @@ use super::setting_values::{read_setting, take_entry_secrets};
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{quote_for_message, quote_list};
 use crate::diagnostics::version_hint::suggest_version;
-use crate::model::cluster::{HostMap, HostOverride, RolePlacement, Service, VersionChoice};
+use crate::model::cluster::{
+    HostConnection, HostMap, HostOverride, RolePlacement, Service, VersionChoice,
+};
 use crate::model::process::{ProcessOptions, UserVariables};
 use crate::schema::keys::OverrideKey;
 use crate::schema::service_options::{
@@ -46,6 +48,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
         version_choice: VersionChoice::Unstated,
         package: None,
         roles: IndexMap::new(),
+        default_standbys: BTreeMap::new(),
         per_host: 1,
         heap_mb: None,
         config: BTreeMap::new(),
@@ -182,6 +185,7 @@ pub(super) fn read_service(
 
     // Settings come first: the meaning of the other keys depends on them.
     read_settings(reader, &context, entries, &mut service);
+    add_default_standbys(&context, node, &mut service);
     derive_several_settings(&folder.descriptor, context.hosts, entries, &mut service);
     check_setting_combinations(reader, &context, span, &service);
     if let Some(entry) = entries
@@ -224,6 +228,33 @@ pub(super) fn read_service(
     service
 }
 
+/// Gives two instances to each role that has a standby by default, where the inventory allows it.
+fn add_default_standbys(context: &ServiceReadContext<'_>, node: &YamlNode, service: &mut Service) {
+    let connections = context.hosts.values().map(|host| &host.connection);
+    let ssh_hosts = connections
+        .filter(|kind| matches!(kind, HostConnection::Ssh { .. }))
+        .count();
+    for (role, spec) in &context.descriptor().roles {
+        let is_stated = spec
+            .count
+            .inventory_key()
+            .is_some_and(|key| node.entry(key).is_some());
+        let Some(needed) = spec.count.standby_service(ssh_hosts).filter(|_| !is_stated) else {
+            continue;
+        };
+        service
+            .default_standbys
+            .insert(role.clone(), needed.clone());
+        if context
+            .all_services
+            .iter()
+            .any(|other| other.key == needed.as_str())
+        {
+            service.roles.insert(role.clone(), RolePlacement::Count(2));
+        }
+    }
+}
+
 /// Places the roles that have no count of their own in the inventory. `on` is the valid value
 /// of `on:`, if there is one.
 fn place_remaining_roles(
@@ -253,7 +284,7 @@ fn place_remaining_roles(
                     RolePlacement::Hosts(hosts.keys().cloned().collect()),
                 );
             }
-            CountRule::Key { name, .. } if given(name) => {}
+            CountRule::Key { name, .. } if given(name) || service.roles.contains_key(role) => {}
             // These roles are co-located with another role, and are placed after it.
             CountRule::SameHostsAs(_) | CountRule::SameHostsAsService(_) => {}
             count => {
@@ -375,9 +406,12 @@ pub(super) fn derive_several_settings(
             YamlValue::Seq(hosts) => Some(hosts.len()),
             _ => None,
         });
-        let roles = descriptor.roles.values();
-        let mut counts = roles.filter(|role| role.count.inventory_key() == Some(key.as_str()));
-        let mut default = || role_placement::suggested_count(&counts.next()?.count, hosts.len());
+        let mut roles = descriptor.roles.iter();
+        let role = roles.find(|(_, role)| role.count.inventory_key() == Some(key.as_str()));
+        let default = || match service.roles.get(role?.0) {
+            Some(RolePlacement::Count(with_standby)) => Some(*with_standby),
+            _ => role_placement::suggested_count(&role?.1.count, hosts.len()),
+        };
         let number = number.or_else(|| default().map(usize::from)).unwrap_or(1);
         service
             .settings

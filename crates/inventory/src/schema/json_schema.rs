@@ -107,6 +107,9 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
             json!({ "type": "object", "propertyNames": names, "additionalProperties": file })
         }
         InventoryKeyType::Mapping(keys) => object_schema(keys, &[], catalog),
+        InventoryKeyType::SwitchOrMapping(keys) => {
+            json!({ "anyOf": [{ "enum": ["on", "off"] }, object_schema(keys, &[], catalog)] })
+        }
         InventoryKeyType::Hosts => {
             let host = object_schema(HOST, &[], catalog);
             let host = json!({ "anyOf": [{ "type": "string", "minLength": 1 }, host] });

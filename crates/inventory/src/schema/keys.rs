@@ -38,6 +38,8 @@ pub(crate) enum InventoryKeyType {
     Files,
     /// A nested map that accepts the listed keys.
     Mapping(&'static [InventoryKey]),
+    /// `on`, `off`, or a nested map that accepts the listed keys.
+    SwitchOrMapping(&'static [InventoryKey]),
     /// A map by host: an address, or a map of host keys.
     Hosts,
     /// A map from service names to their settings.
@@ -182,7 +184,7 @@ pub(crate) const SECRETS: &[InventoryKey] = &[
 pub(crate) const FIREWALL: &[InventoryKey] = &[inventory_key(
     "allow",
     InventoryKeyType::Networks,
-    "The clients that may connect: `[192.168.1.0/24]` for all services, or by service or app, as in `{ all: [192.168.1.20], shop: [0.0.0.0/0] }`. Nobody if not given.",
+    "Further clients that may connect: `[192.168.1.0/24]` for all services, or by service or app, as in `{ all: [192.168.1.20], shop: [0.0.0.0/0] }`.",
 )];
 
 /// The keys at the top level of the file.
@@ -249,8 +251,8 @@ pub(crate) const TOP_LEVEL: &[InventoryKey] = &[
     ),
     inventory_key(
         "firewall",
-        InventoryKeyType::Mapping(FIREWALL),
-        "Refuses everyone but the cluster's hosts and the clients that you name; see [Keep strangers out](../guides/firewall.md).",
+        InventoryKeyType::SwitchOrMapping(FIREWALL),
+        "Refuses everyone but the cluster's hosts, the machines that run sdtd, and the clients that you name; `on` if not given. See [Keep strangers out](../guides/firewall.md).",
     ),
     inventory_key(
         "jobs",

@@ -177,6 +177,12 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
             let names: Vec<_> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
             format!("{{ {} }}", names.join(", "))
         }
+        InventoryKeyType::SwitchOrMapping(keys) => {
+            format!(
+                "`on`, `off`, or {}",
+                describe_key_type(InventoryKeyType::Mapping(keys))
+            )
+        }
         InventoryKeyType::Hosts => "hosts by name".to_owned(),
         InventoryKeyType::Services => "services by name".to_owned(),
         InventoryKeyType::Jobs => "jobs by name".to_owned(),

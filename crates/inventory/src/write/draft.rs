@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::net::IpAddr;
 
 use indexmap::IndexMap;
 
@@ -18,8 +17,6 @@ pub struct InventoryDraft {
     pub cluster: ClusterName,
     /// The cluster's hosts.
     pub hosts: DraftHosts,
-    /// The address from which the operator's machine reaches the hosts, if that is known.
-    pub operator_address: Option<IpAddr>,
     /// The cluster's services in start order, with their instance counts by inventory key.
     pub services: IndexMap<ServiceName, IndexMap<String, u16>>,
     /// The variants that were chosen; all other services have their default settings.
@@ -103,13 +100,9 @@ impl InventoryDraft {
         out.push_str(&self.hosts.to_yaml());
         if matches!(self.hosts, DraftHosts::Ssh { .. }) {
             out.push_str(
-                "\n# Besides the hosts, only these machines can connect to the services. SSH stays as it is.\n\
-                 # Add your clients, or a network such as 192.168.1.0/24; see docs/guides/firewall.md.\nfirewall:\n",
+                "\n# Only the hosts and the machine that runs sdtd can connect to the services. Name further clients here;\n\
+                 # see docs/guides/firewall.md.\n# firewall: { allow: [192.168.1.20] }\n",
             );
-            let _ = match self.operator_address {
-                Some(address) => writeln!(out, "  allow: [{address}]  # this machine"),
-                None => writeln!(out, "  allow: []  # add the address of this machine"),
-            };
         }
 
         out.push_str(

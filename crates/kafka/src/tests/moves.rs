@@ -299,6 +299,37 @@ async fn minimum_replication_factor_applies_to_topics_not_in_inventory() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_topic_that_had_a_replica_on_each_broker_grows_with_them_also_after_an_interruption() {
+    let bench = Bench::new();
+    let with_members_before = |count| ReplicaPlacementGoal {
+        internal: Some(3),
+        members_before: count,
+        ..ReplicaPlacementGoal::default()
+    };
+    let count_replicas = || bench.sim.lock().unwrap().replicas[&("velib".to_owned(), 1)].len();
+    let plan_and_apply = async |goal| {
+        for change in bench.plan_moves(&goal).await.unwrap() {
+            bench.apply(&change).await.unwrap();
+        }
+    };
+
+    // Two replicas on three brokers were a choice.
+    plan_and_apply(with_members_before(Some(3))).await;
+    assert_eq!(count_replicas(), 2);
+
+    let begun = bench
+        .plan_moves(&with_members_before(Some(2)))
+        .await
+        .unwrap();
+    plan_and_apply(ReplicaPlacementGoal {
+        begun,
+        ..with_members_before(None)
+    })
+    .await;
+    assert_eq!(count_replicas(), 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn min_isr_is_raised_although_the_moves_of_an_interrupted_run_are_complete() {
     let bench = Bench::new();
     bench.set("topic velib", MIN_ISR, "1");

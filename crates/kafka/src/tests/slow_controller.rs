@@ -85,7 +85,7 @@ async fn a_topic_that_the_brokers_do_not_list_yet_is_waited_for() {
     });
 
     let change = TopicChange::Ensure(topic_spec());
-    apply_planned_change(&client, &change).await.unwrap();
+    apply_planned_change(&client, &change, &[]).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -93,5 +93,5 @@ async fn creation_without_a_response_is_waited_for() {
     let client = client_of_broker(|_| Vec::new());
 
     let change = TopicChange::Create(topic_spec());
-    apply_planned_change(&client, &change).await.unwrap();
+    apply_planned_change(&client, &change, &[]).await.unwrap();
 }

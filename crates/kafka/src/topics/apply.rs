@@ -41,26 +41,34 @@ async fn existing_settings(
 /// Applies a planned change of a topic.
 ///
 /// If a topic to create exists already, it is corrected instead. The plan may have missed the topic
-/// because the brokers were not running.
-pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
-    match (apply_topic_change(client, change).await, change) {
+/// because the brokers were not running. `brokers` are the IDs of all brokers, also of those that are off.
+pub async fn apply_planned_change(
+    client: &KafkaClient,
+    change: &TopicChange,
+    brokers: &[i32],
+) -> Result<()> {
+    match (apply_topic_change(client, change, brokers).await, change) {
         (Err(error), TopicChange::Create(spec))
             if error.is_refused_only_with(&[ResponseError::TopicAlreadyExists]) =>
         {
-            ensure_topic(client, spec).await
+            ensure_topic(client, spec, brokers).await
         }
         (done, _) => done,
     }
 }
 
 /// Applies a change, and waits until all brokers know any new partitions.
-async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
+async fn apply_topic_change(
+    client: &KafkaClient,
+    change: &TopicChange,
+    brokers: &[i32],
+) -> Result<()> {
     match change {
         TopicChange::Create(spec) => {
-            client.create_topics(&[new_topic(spec)]).await?;
+            create_topic(client, spec, brokers).await?;
             wait_for_topic(client, &spec.name, spec.partitions).await
         }
-        TopicChange::Ensure(spec) => ensure_topic(client, spec).await,
+        TopicChange::Ensure(spec) => ensure_topic(client, spec, brokers).await,
         TopicChange::AddPartitions { topic, to, .. } => {
             client.create_partitions(topic, *to).await?;
             wait_for_topic(client, topic, *to).await
@@ -79,23 +87,25 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
 
 /// Creates a topic, or corrects the existing one; fails if it has too many partitions or another
 /// replication factor.
-async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
-    match apply_differences(client, spec).await {
+async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec, brokers: &[i32]) -> Result<()> {
+    match apply_differences(client, spec, brokers).await {
         // A newly started broker lists its topics only after it has the controller's metadata.
         Err(error) if error.is_refused_only_with(&[ResponseError::TopicAlreadyExists]) => {
             if let Err(error) = wait_for_topic(client, &spec.name, spec.partitions).await {
                 debug!(%error, "the topic may have another number of partitions");
             }
-            apply_differences(client, spec).await
+            apply_differences(client, spec, brokers).await
         }
         done => done,
     }
 }
 
-async fn apply_differences(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
+async fn apply_differences(client: &KafkaClient, spec: &TopicSpec, brokers: &[i32]) -> Result<()> {
     for finding in find_differences(client, std::slice::from_ref(spec)).await? {
         match finding {
-            TopicFinding::Change(change) => Box::pin(apply_topic_change(client, &change)).await?,
+            TopicFinding::Change(change) => {
+                Box::pin(apply_topic_change(client, &change, brokers)).await?
+            }
             TopicFinding::Refused { .. } => return Err(BrokerError::Unsafe(finding.to_string())),
             TopicFinding::Leftover { .. } => {}
         }
@@ -115,12 +125,45 @@ async fn alter_topic(client: &KafkaClient, topic: &str, change: ConfigAlteration
         .await
 }
 
-fn new_topic(spec: &TopicSpec) -> NewTopic {
-    NewTopic {
+/// With ZooKeeper, Kafka itself places replicas only on live brokers. If there are too few, those
+/// that are off get the rest, and copy them when they are back.
+async fn create_topic(client: &KafkaClient, spec: &TopicSpec, brokers: &[i32]) -> Result<()> {
+    let mut topic = NewTopic {
         name: spec.name.clone(),
         partitions: spec.partitions,
         replication: spec.replication,
         assignment: Vec::new(),
         config: spec.config.clone(),
-    }
+    };
+    let refusal = match client.create_topics(std::slice::from_ref(&topic)).await {
+        Err(error) if error.is_refused_only_with(&[ResponseError::InvalidReplicationFactor]) => {
+            error
+        }
+        done => return done,
+    };
+
+    let metadata = client.fetch_metadata().await?;
+    let (live, off): (Vec<i32>, Vec<i32>) = brokers
+        .iter()
+        .partition(|id| metadata.broker(**id).is_some());
+    topic.assignment = assign_with_offline_brokers(spec, live, &off).ok_or(refusal)?;
+    client.create_topics(&[topic]).await
+}
+
+/// Gives each partition all live brokers, which lead in turns, and as many of the others as it needs.
+/// Returns `None` if that is no way to the topic's replication factor.
+fn assign_with_offline_brokers(
+    spec: &TopicSpec,
+    mut live: Vec<i32>,
+    off: &[i32],
+) -> Option<Vec<Vec<i32>>> {
+    let lacking = usize::try_from(spec.replication)
+        .ok()?
+        .checked_sub(live.len())?;
+    let off = off.get(..lacking).filter(|_| !live.is_empty())?;
+    let next_replicas = |_| {
+        live.rotate_left(1);
+        [&live[..], off].concat()
+    };
+    Some((0..spec.partitions).map(next_replicas).collect())
 }

@@ -6,11 +6,15 @@ use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::{HostName, ServiceName};
 
+use crate::hosts::firewall::{NFT_PACKAGE, has_nft};
 use crate::input::PlanInput;
 use crate::packages::{MissingPackage, PackageOffers};
 use crate::planning_context::{package_trees, planned_placement};
 
 use super::{CheckKind, HostCheck};
+
+/// Stands for the firewall among the services that need packages.
+const FIREWALL_NAME: &str = "firewall";
 
 /// The names of the apt packages that a host lacks, by the service that needs them.
 pub type MissingAptPackages = BTreeMap<ServiceName, Vec<String>>;
@@ -35,6 +39,14 @@ pub fn missing_apt_packages(
             && input.cluster.is_listed(&host)
         {
             missing.entry(host).or_default().insert(service, names);
+        }
+    }
+
+    let firewall: ServiceName = FIREWALL_NAME.parse().expect("it is a valid name");
+    for (host, facts) in input.facts {
+        if input.cluster.firewall.is_some() && input.cluster.is_listed(host) && !has_nft(facts) {
+            let of_host = missing.entry(host.clone()).or_default();
+            of_host.insert(firewall.clone(), vec![NFT_PACKAGE.to_owned()]);
         }
     }
     missing
@@ -71,6 +83,9 @@ pub fn apt_package_check(
         Some(service) => format!(
             "{help}. Or let this machine download {service}, or name a file of your own as its `package:`"
         ),
+        None if concerned.contains_key(FIREWALL_NAME) => {
+            format!("{help}. `firewall: off` needs no {NFT_PACKAGE}, but lets anyone connect")
+        }
         None => help,
     };
     HostCheck::pass(CheckKind::Packages, host, found).fail(ErrorCode::PackageNotFound, help)

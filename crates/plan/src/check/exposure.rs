@@ -39,8 +39,18 @@ pub enum Audience {
     Network,
     /// The networks that the firewall allows.
     Clients(Vec<IpNet>),
+    /// The machines that have run sdtd lately.
+    Operators,
     /// Only the cluster's hosts can connect to the port.
     Hosts,
+}
+
+impl Audience {
+    /// Whether the inventory lets in more machines than the default does.
+    #[must_use]
+    pub fn is_beyond_default(&self) -> bool {
+        *self < Self::Operators
+    }
 }
 
 /// An action that a service allows without authentication. It displays as a sentence.
@@ -61,6 +71,7 @@ impl fmt::Display for Exposure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.who {
             Audience::Network => f.write_str("anyone on this network")?,
+            Audience::Operators => f.write_str("any program on the hosts or on your machine")?,
             Audience::Hosts => f.write_str("any program on the hosts")?,
             Audience::Clients(networks) => {
                 let format_network = |network: &IpNet| {
@@ -104,7 +115,7 @@ pub fn current_exposures(input: PlanInput<'_>) -> Result<Vec<Exposure>, PlanErro
 /// exposed.
 pub(crate) fn exposure_warning(input: PlanInput<'_>) -> Result<Option<Problem>, PlanError> {
     let mut exposures = exposures_behind(input, input.cluster.firewall.as_ref())?;
-    exposures.retain(|exposure| exposure.who != Audience::Hosts);
+    exposures.retain(|exposure| exposure.who.is_beyond_default());
 
     let warning = Problem::new(ErrorCode::PortsStayOpen, "this is open without a login")
         .with_log(
@@ -121,11 +132,9 @@ pub(crate) fn exposure_warning(input: PlanInput<'_>) -> Result<Option<Problem>, 
 #[must_use]
 pub fn exposure_help(firewall: Option<&Firewall>) -> &'static str {
     match firewall {
-        None => {
-            "to keep strangers out, add `firewall: { allow: [ADDRESS] }` with the addresses of your clients to the inventory, and deploy"
-        }
+        None => "to keep strangers out, remove `firewall: off` from the inventory, and deploy",
         Some(_) => {
-            "after a deploy, only those under `firewall.allow` can connect; name only machines that you trust there"
+            "after a deploy, the firewall admits your machine and those under `firewall.allow`; name only machines that you trust there"
         }
     }
 }
@@ -189,12 +198,13 @@ pub(crate) fn list_exposures(
         if security_of(context, instance)
             .is_some_and(|spec| spec.exposure.contains_key(RANDOM_PORTS))
         {
-            let clients =
-                firewall.map(|firewall| clients_of_random_ports(context, firewall, instance));
+            let who = match firewall.map(|rules| clients_of_random_ports(context, rules, instance))
+            {
+                Some(None) => Audience::Hosts,
+                clients => audience_of_clients(instance, clients.flatten()),
+            };
             let can = describe_access(context, instance, RANDOM_PORTS)?;
-            found
-                .entry((audience_of_clients(instance, clients), service, can))
-                .or_default();
+            found.entry((who, service, can)).or_default();
         }
 
         // The firewall filters only by port, so it can't protect an instance without ports.
@@ -231,19 +241,16 @@ pub(crate) fn clients_of_port(
     firewall.clients_of(behind.chain([&instance.id.service]))
 }
 
-/// Returns the networks that a firewall allows to reach an instance's random ports. Usually there
-/// are none: such a port has no authentication, even if the service's web pages do.
+/// Returns the networks that a firewall allows to reach an instance's random ports. Usually it is
+/// `None`, and not even operators do: such a port has no authentication, even if the service's web
+/// pages have.
 pub(crate) fn clients_of_random_ports(
     context: &RenderContext<'_>,
     firewall: &Firewall,
     instance: &InstanceView,
-) -> Vec<IpNet> {
-    match security_of(context, instance) {
-        Some(security) if security.clients_use_random_ports => {
-            firewall.clients_of([&instance.id.service])
-        }
-        _ => Vec::new(),
-    }
+) -> Option<Vec<IpNet>> {
+    let is_for_clients = security_of(context, instance)?.clients_use_random_ports;
+    is_for_clients.then(|| firewall.clients_of([&instance.id.service]))
 }
 
 fn security_of<'a>(
@@ -296,7 +303,7 @@ fn audience_of_clients(instance: &InstanceView, clients: Option<Vec<IpNet>>) -> 
     };
 
     match clients.first() {
-        None => Audience::Hosts,
+        None => Audience::Operators,
         Some(first) if first.prefix_len() == 0 => Audience::Network,
         Some(_) => Audience::Clients(clients),
     }

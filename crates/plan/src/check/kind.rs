@@ -35,8 +35,6 @@ pub enum CheckKind {
     Memory,
     /// Whether the jobs fit into their engine's capacity.
     Jobs,
-    /// Whether other users of the host could read a secret.
-    Secrets,
     /// Whether sdtd's blocks in shared files have both of their marks.
     MarkedLines,
     /// The clock skew.
@@ -84,7 +82,6 @@ impl CheckKind {
             Self::Ports => "ports",
             Self::Memory => "memory",
             Self::Jobs => "jobs",
-            Self::Secrets => "secrets",
             Self::MarkedLines => "marked lines",
             Self::Clock => "clock",
             Self::Identity => "identity",

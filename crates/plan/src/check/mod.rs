@@ -18,7 +18,6 @@ pub(crate) mod change_warnings;
 mod clocks_and_copies;
 mod connections;
 mod distribution_packages;
-mod exposed_secrets;
 pub(crate) mod exposure;
 pub(crate) mod floating_address;
 mod foreign_things;
@@ -48,7 +47,7 @@ pub(crate) use job_capacity::job_capacity_checks;
 pub use kind::CheckKind;
 pub(crate) use marked_blocks::damaged_block_checks;
 pub use native_code::{PackageContent, native_code_checks};
-pub use operator_access::operator_access_check;
+pub use operator_access::{AdmissionTarget, list_admission_targets};
 pub use system::sudo_password_check;
 
 use serde::Serialize;
@@ -184,9 +183,6 @@ fn host_checks(
     all.extend(ports_and_memory::port_checks(context, host, facts, desired));
     all.push(ports_and_memory::memory_check(
         context, host, facts, desired,
-    ));
-    all.extend(exposed_secrets::exposed_secret_checks(
-        context, &host.name, desired,
     ));
     all
 }

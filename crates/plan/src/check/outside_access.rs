@@ -42,17 +42,25 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
             let can = describe_access(context, first, &access.port)
                 .inspect_err(|error| debug!(%name, %error, "could not describe the outside port"))
                 .unwrap_or_default();
-            if !can.is_empty() {
+            let firewall = context.cluster.firewall.as_ref();
+            if firewall.is_some_and(|firewall| firewall.clients_of([name]).is_empty()) {
+                let found = format!(
+                    "the firewall refuses all clients at the `outside` addresses of {name}"
+                );
+                let help = format!("name them: `firewall: {{ allow: {{ {name}: [ADDRESS] }} }}`");
+                let check = HostCheck::pass(CheckKind::OutsideAccess, &first.id.host, found);
+                checks.push(check.warn(ErrorCode::OutsideAccess, help));
+            } else if !can.is_empty() {
                 let endpoints = open.iter().filter_map(|member| member.outside.clone());
                 let endpoints =
                     sdtd_model::text_for_people::join_first(endpoints, MAX_LISTED_ADDRESSES, ", ");
                 let mut found = format!(
-                    "{name} is open to clients at {endpoints}: anyone who reaches these addresses can {can}"
+                    "{name} is open to clients at {endpoints}: anyone who reaches these addresses and passes the firewall can {can}"
                 );
                 if spec.tls.is_some() {
                     found.push_str(", unless security is on and finalized");
                 }
-                let help = "allow only addresses that you trust (in the firewall of the router or host), or use a VPN instead of `outside`";
+                let help = "allow only addresses that you trust under `firewall.allow`, or use a VPN instead of `outside`";
                 let hosts: BTreeSet<&HostName> = open.iter().map(|m| &m.id.host).collect();
                 for host in hosts {
                     let check = HostCheck::pass(CheckKind::OutsideAccess, host, found.clone());

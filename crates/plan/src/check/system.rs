@@ -7,7 +7,6 @@ use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
 use crate::hosts::preflight_fixes::PreflightFix;
-use crate::hosts::sudoers::sudoers_rule;
 use crate::render::context::RenderContext;
 
 use super::{CheckKind, HostCheck};
@@ -53,11 +52,7 @@ pub(super) fn system_checks(
 /// sdtd.
 #[must_use]
 pub fn sudo_password_check(host: &HostName, user: &str) -> HostCheck {
-    let mut help =
-        "to be asked no more, store it with `sdtd secret --store-sudo-password`".to_owned();
-    if let Some(rule) = sudoers_rule(user) {
-        help += &format!(", or let `sdtd check --apply` add `{rule}` to sudoers");
-    }
+    let help = "to be asked no more, store it with `sdtd secret --store-sudo-password`";
     let found = format!("sudo asks for the password of {user}");
     HostCheck::pass(CheckKind::Sudo, host, found).warn(ErrorCode::SudoNeedsPassword, help)
 }

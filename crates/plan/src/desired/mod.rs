@@ -12,6 +12,7 @@ pub(crate) mod initialized_data;
 pub(crate) mod needrestart;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::descriptor::FileChangeAction;
@@ -19,7 +20,7 @@ use sdtd_model::security::CertificateSpec;
 use sdtd_plan_model::{FolderClaim, InstanceView};
 
 use crate::desired::empty_data_guard::EmptyDataGuard;
-use crate::hosts::paths::is_within;
+use crate::hosts::paths::{ENVIRONMENT_FILE, is_within};
 
 /// A file that a host should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,9 +158,13 @@ pub struct DesiredInstance {
 
 impl DesiredInstance {
     /// Returns the instance's user for a path that is among its data and logs, or that is not
-    /// world-readable. Everything else belongs to root.
+    /// world-readable. Everything else belongs to root, and so does the unit's environment file:
+    /// root's commands in the unit get those variables too.
     pub(crate) fn owner_of(&self, path: &str, mode: &str) -> Option<&String> {
-        let is_private = !mode.ends_with(['4', '5', '6', '7']);
+        let (fingerprint, _) = &self.fingerprint_file;
+        let is_environment =
+            Path::new(fingerprint).with_file_name(ENVIRONMENT_FILE) == Path::new(path);
+        let is_private = !mode.ends_with(['4', '5', '6', '7']) && !is_environment;
         let user = self.member.user.as_ref();
         user.filter(|_| is_private || self.can_write(path))
     }

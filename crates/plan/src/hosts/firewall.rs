@@ -1,17 +1,30 @@
 //! The firewall's files on a host, and how to read them. `operations/firewall.rs` writes them.
 
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
 use tracing::debug;
 
+use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, FactsRequest, HostFacts, UnitState};
 use sdtd_inventory::{Cluster, Firewall, Host};
 use sdtd_model::id::HostName;
 
 use super::helper_unit::{HelperKind, HelperUnit};
+use super::names::KnownAddresses;
 
 /// The package of the distribution that has `nft`.
 pub(crate) const NFT_PACKAGE: &str = "nftables";
 /// Either path shows that a host has `nft`. Predicted facts contain only the second.
-pub(crate) const NFT_MARKERS: [&str; 2] = ["/usr/sbin/nft", "/var/lib/dpkg/info/nftables.md5sums"];
+const NFT_MARKERS: [&str; 2] = ["/usr/sbin/nft", "/var/lib/dpkg/info/nftables.md5sums"];
+
+/// For how long the firewall admits a machine after it has run sdtd: a day of classes.
+pub(crate) const ADMISSION_SECONDS: i64 = 12 * 3600;
+
+/// Whether a host has `nft`.
+pub(crate) fn has_nft(facts: &HostFacts) -> bool {
+    NFT_MARKERS.iter().any(|path| facts.markers.contains(*path))
+}
 
 /// The names of the firewall's parts on a host.
 pub(crate) struct FirewallPaths {
@@ -104,4 +117,26 @@ pub(crate) fn awaits_admission(
             && paths.admitted_addresses(facts, from).contains(&address);
         facts.files.contains_key(&paths.hosts) && !is_admitted
     })
+}
+
+/// Whether a deploy has begun to set up the firewall on a responding host.
+#[must_use]
+pub fn has_firewall(cluster: &Cluster, facts: &Facts, host: &HostName) -> bool {
+    let paths = FirewallPaths::new(cluster, &cluster.hosts[host]);
+    let facts = facts.get(host);
+    facts.is_some_and(|facts| facts.dirs.contains_key(&paths.helper.folder))
+}
+
+/// Lists the addresses of the cluster's hosts, with the last known ones of those that are off.
+#[must_use]
+pub fn list_host_addresses(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    facts: &Facts,
+) -> BTreeSet<Ipv4Addr> {
+    let known = KnownAddresses::new(cluster, catalog, facts);
+    let hosts = cluster.hosts.values();
+    let main = hosts.filter_map(|host| host.address.parse().ok().or_else(|| known.of(host)));
+    let own = facts.values().flat_map(|facts| &facts.addresses);
+    main.chain(own.copied()).collect()
 }

@@ -14,4 +14,3 @@ pub(crate) mod platform;
 pub(crate) mod preflight_fixes;
 pub(crate) mod renamed;
 pub(crate) mod role_moves;
-pub(crate) mod sudoers;

@@ -5,11 +5,17 @@ use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
 
 /// The path suffix of a host's record.
 pub(crate) const RECORD_SUFFIX: &str = "/record.json";
+/// The end of the path of [`HostPaths::operators_file`]. Any command may change that file, so no
+/// plan depends on it.
+pub(crate) const OPERATORS_SUFFIX: &str = "/operators";
 /// The path suffix of a host's secrets file.
 pub(crate) const SECRETS_SUFFIX: &str = "/secrets.json";
 
 /// The path suffix of a host's ledger.
 pub(crate) const LEDGER_SUFFIX: &str = "/ledger";
+
+/// The name of the file with the inventory's variables, in the unit's state folder.
+pub(crate) const ENVIRONMENT_FILE: &str = "environment";
 
 /// Whether a path is the folder itself or lies in it.
 #[must_use]
@@ -99,6 +105,12 @@ impl HostPaths {
     #[must_use]
     pub fn unfinished_restores_file(&self) -> String {
         format!("{}/restoring.json", self.state_folder())
+    }
+
+    /// Returns the path of the file with the machines that the firewall admits for running sdtd.
+    #[must_use]
+    pub fn operators_file(&self) -> String {
+        self.state_folder() + OPERATORS_SUFFIX
     }
 
     /// Returns the path of the file with the time of the last complete backup.

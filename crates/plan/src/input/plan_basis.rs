@@ -4,6 +4,7 @@ use sha2::{Digest, Sha256};
 
 use sdtd_model::digest::to_hex;
 
+use crate::hosts::paths::OPERATORS_SUFFIX;
 use crate::hosts::preflight_fixes::PreflightFix;
 
 use super::PlanInput;
@@ -19,12 +20,15 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
     let checked = PreflightFix::block_locations().map(|(path, _)| path);
     for (name, facts) in input.facts {
         let mut stable = facts.clone();
-        stable.files.retain(|path, _| !checked.contains(path));
+        stable
+            .files
+            .retain(|path, _| !checked.contains(path) && !path.ends_with(OPERATORS_SUFFIX));
         stable.time = 0;
         stable.clock_offset = 0;
         stable.disks.clear();
         stable.listening.clear();
         stable.addresses.clear();
+        stable.mac_addresses.clear();
         for unit in stable.units.values_mut() {
             unit.uptime_s = None;
             unit.memory_mb = None;

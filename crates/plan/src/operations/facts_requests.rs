@@ -100,6 +100,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
     request.disks.insert(paths.package_store());
 
     if matches!(host.connection, HostConnection::Ssh { .. }) {
+        request.paths.insert(paths.operators_file());
         FirewallPaths::new(context.cluster, host).add_to_request(context.cluster, &mut request);
         let blocks = PreflightFix::block_locations().map(|(path, _)| path);
         request.shared_files.extend(blocks);

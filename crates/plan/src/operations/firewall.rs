@@ -17,7 +17,7 @@ use sdtd_plan_model::{Batch, InstanceView, Step};
 use crate::check::exposure::{clients_of_port, clients_of_random_ports};
 use crate::desired::compare::StepCollector;
 use crate::desired::{DesiredFile, sdtd_file};
-use crate::hosts::firewall::{FirewallPaths, NFT_MARKERS, NFT_PACKAGE};
+use crate::hosts::firewall::{ADMISSION_SECONDS, FirewallPaths, NFT_PACKAGE, has_nft};
 use crate::hosts::names::{KnownAddresses, floating_address};
 use crate::input::PlanError;
 use crate::records::predicted_facts::facts_after_waves;
@@ -109,7 +109,7 @@ fn hosts_of(cluster: &Cluster, leavers: Leavers) -> impl Iterator<Item = &Host> 
 
 fn loading_steps(paths: FirewallPaths, facts: &HostFacts, files: &[DesiredFile]) -> StepCollector {
     let mut steps = StepCollector::default();
-    if !NFT_MARKERS.iter().any(|path| facts.markers.contains(*path)) {
+    if !has_nft(facts) {
         steps.steps.push(Step::Distribution {
             package: NFT_PACKAGE.to_owned(),
             uploaded: None,
@@ -151,7 +151,7 @@ fn render_files(
         }
         if let Some(user) = instance.user.as_ref().filter(|user| *user != "root") {
             let clients = clients_of_random_ports(context, firewall, instance);
-            users.insert(user, by_family(&clients));
+            users.insert(user, clients.as_deref().map(by_family));
         }
     }
     let groups = ports
@@ -163,6 +163,7 @@ fn render_files(
         "units": instances.iter().map(|member| &member.unit).collect::<BTreeSet<_>>(),
         "port_groups": groups.collect::<Vec<_>>(),
         "users": users,
+        "admission_seconds": ADMISSION_SECONDS,
     });
 
     let settings = serde_json::to_string(firewall).unwrap_or_default() + "\n";

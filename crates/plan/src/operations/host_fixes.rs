@@ -4,7 +4,6 @@ use sdtd_plan_model::{Batch, Plan};
 
 use crate::check::HostCheck;
 use crate::hosts::preflight_fixes::PreflightFix;
-use crate::hosts::sudoers::{SudoUsers, sudoers_batch};
 use crate::input::PlanInput;
 use crate::view::cluster_view::cluster_view;
 
@@ -28,21 +27,12 @@ pub fn plan_fixes(input: PlanInput<'_>, checks: &[HostCheck]) -> Plan {
             });
         }
     }
-    plan_one_operation(input, "fix hosts", batches)
-}
 
-/// Plans to let these users run sudo without a password, on the reachable hosts.
-#[must_use]
-pub fn plan_sudoers_rules(input: PlanInput<'_>, users: &SudoUsers) -> Plan {
-    let batches = users
-        .iter()
-        .filter(|(host, _)| input.facts.contains_key(*host))
-        .filter_map(|(host, user)| sudoers_batch(host, user));
-    plan_one_operation(input, "allow sudo without a password", batches.collect())
-}
-
-fn plan_one_operation(input: PlanInput<'_>, title: &str, batches: Vec<Batch>) -> Plan {
     let mut found = FoundOperations::default();
-    found.push(Operation::on_hosts(OperationKind::FixHosts, title, batches));
+    found.push(Operation::on_hosts(
+        OperationKind::FixHosts,
+        "fix hosts",
+        batches,
+    ));
     plan_of_operations(input, cluster_view(input), found)
 }

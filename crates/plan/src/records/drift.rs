@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::{HostFacts, UnitState};
 
+use crate::hosts::paths::OPERATORS_SUFFIX;
+
 /// Names the files, directories, links, users, packages and units that differ between two snapshots
 /// of a host's facts. Volatile facts, such as free memory, are ignored.
 #[must_use]
@@ -13,7 +15,8 @@ pub fn describe_drift(before: &HostFacts, now: &HostFacts) -> Vec<String> {
     }
 
     let mut changes = BTreeSet::new();
-    changes.extend(changed_keys(&before.files, &now.files));
+    let files = changed_keys(&before.files, &now.files);
+    changes.extend(files.filter(|path| !path.ends_with(OPERATORS_SUFFIX)));
     changes.extend(changed_keys(&before.dirs, &now.dirs));
     changes.extend(changed_keys(&before.links, &now.links));
     changes.extend(before.markers.symmetric_difference(&now.markers).cloned());

@@ -162,7 +162,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             host.dirs.insert(path.clone(), folder);
         }
         Step::RemoveUser { name } => _ = host.users.remove(name),
-        Step::Unit { .. } | Step::Sysctl { .. } | Step::SudoersRule { .. } => {}
+        Step::Unit { .. } | Step::Sysctl { .. } => {}
         Step::Distribution { package, .. } => {
             host.markers.extend(dpkg_marker_files(package, host.arch))
         }

@@ -1,40 +1,92 @@
 //! The command line and environment of an instance: those of its descriptor, plus the inventory's
 //! options.
-
-use indexmap::IndexMap;
+//!
+//! All users of a host can read a unit, and the command line of a process. So the inventory's
+//! variables go into a private file, and so do its JVM options that have a secret.
 
 use sdtd_catalog::RoleSpec;
+use sdtd_catalog::descriptor::FileChangeAction;
+use sdtd_model::format::shell::escape_in_double_quotes;
 use sdtd_model::id::InstanceId;
+use sdtd_model::secret::mask_line;
+
+use crate::desired::{DesiredFile, sdtd_file};
+use crate::hosts::paths::ENVIRONMENT_FILE;
 
 use super::context::{RenderContext, ServiceContext};
 
-/// The command and the environment variables with which an instance is started.
-pub(crate) struct CommandLine {
-    pub(crate) command: Vec<String>,
-    /// The environment variables with which the instance is started, by name.
-    pub(crate) env: IndexMap<String, String>,
+/// The name of Java's argument file with the secret options, in the unit's state folder.
+pub(crate) const SECRET_OPTIONS_FILE: &str = "secret-options";
+
+/// What the inventory adds to the process of an instance.
+pub(crate) struct ProcessAdditions {
+    pub(crate) environment: Option<DesiredFile>,
+    pub(crate) secret_options: Option<DesiredFile>,
+    /// The JVM options for the command line.
+    jvm: Vec<String>,
 }
 
 impl RenderContext<'_> {
-    /// Adds the inventory's JVM options and environment variables to a command line.
-    /// `{NAME}` in them becomes the path of the added file of that name.
-    pub(crate) fn add_process_options(
+    /// Renders the inventory's JVM options and environment variables for a unit with the folder
+    /// `state`. `{NAME}` in them becomes the path of the added file of that name.
+    pub(crate) fn render_process_additions(
         &self,
         service_context: &ServiceContext<'_>,
         id: &InstanceId,
-        role: &RoleSpec,
-        line: &mut CommandLine,
-    ) {
+        state: &str,
+    ) -> ProcessAdditions {
         let options = service_context.service.process_options(&id.host, &id.role);
         let files = self.extra_files(service_context, &self.cluster.hosts[&id.host]);
-        for (name, value) in &options.env {
-            line.env.insert(name.clone(), files.insert_paths(value));
-        }
-        if let Some(before) = &role.run.jvm_options_before {
-            let jvm = options.jvm.iter().map(|option| files.insert_paths(option));
-            add_jvm_options(&mut line.command, before, &jvm.collect::<Vec<_>>());
+        // systemd and the shell both read this form.
+        let variables = options.env.iter().map(|(name, value)| {
+            format!(
+                "{name}=\"{}\"\n",
+                escape_in_double_quotes(&files.insert_paths(value))
+            )
+        });
+
+        let jvm = options.jvm.iter().map(|option| files.insert_paths(option));
+        let (secret, mut jvm): (Vec<String>, Vec<String>) = jvm.partition(|option| {
+            self.cluster.security.has_secret_in(option) || mask_line(option) != *option
+        });
+        let lines = secret.iter().map(|option| quote_for_argument_file(option));
+        let secret_options = private_file(state, SECRET_OPTIONS_FILE, lines.collect());
+        jvm.extend(secret_options.iter().map(|file| format!("@{}", file.path)));
+
+        ProcessAdditions {
+            environment: private_file(state, ENVIRONMENT_FILE, variables.collect()),
+            secret_options,
+            jvm,
         }
     }
+}
+
+impl ProcessAdditions {
+    /// Adds the JVM options to the command of a role.
+    pub(crate) fn add_to_command(&self, role: &RoleSpec, command: &mut Vec<String>) {
+        if let Some(before) = &role.run.jvm_options_before {
+            add_jvm_options(command, before, &self.jvm);
+        }
+    }
+}
+
+/// Returns `None` for an empty text.
+fn private_file(state: &str, name: &str, text: String) -> Option<DesiredFile> {
+    (!text.is_empty()).then(|| DesiredFile {
+        mode: "0600".to_owned(),
+        on_change: FileChangeAction::Restart,
+        is_internal: false,
+        ..sdtd_file(format!("{state}/{name}"), text)
+    })
+}
+
+/// Writes a line of an argument file, as `man java` describes it.
+fn quote_for_argument_file(option: &str) -> String {
+    let escaped = option.replace('\\', r"\\").replace('"', "\\\"");
+    format!(
+        "\"{}\"\n",
+        escaped.replace('\n', r"\n").replace('\r', r"\r")
+    )
 }
 
 /// Inserts JVM options before the argument `before`. They follow sdtd's options, since Java uses

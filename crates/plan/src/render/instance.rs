@@ -18,9 +18,9 @@ use crate::desired::empty_data_guard::EmptyDataGuard;
 use crate::desired::{
     DesiredFile, DesiredFolder, DesiredInitStep, DesiredInstance, init_marker_path, sdtd_file,
 };
-use crate::hosts::paths::HostPaths;
+use crate::hosts::paths::{ENVIRONMENT_FILE, HostPaths};
 
-use super::command_line::CommandLine;
+use super::command_line::{ProcessAdditions, SECRET_OPTIONS_FILE};
 use super::context::{RenderContext, ServiceContext};
 
 impl RenderContext<'_> {
@@ -70,8 +70,8 @@ impl RenderContext<'_> {
             ]);
         }
 
+        let state = paths.unit_state_folder(&member.unit);
         if role.load_balancer {
-            let state = paths.unit_state_folder(&member.unit);
             let path = format!("{state}/route-certificates");
             files.extend(self.route_expiries_file(&path));
             old_paths.extend([path]);
@@ -79,6 +79,9 @@ impl RenderContext<'_> {
 
         let guards = self.empty_data_guards(&service_context, role, id, &values, &data)?;
         let launcher = self.render_java_launcher(&service_context, role, &member)?;
+        let additions = self.render_process_additions(&service_context, id, &state);
+        old_paths
+            .extend([ENVIRONMENT_FILE, SECRET_OPTIONS_FILE].map(|name| format!("{state}/{name}")));
         let unit = self.render_unit(
             &service_context,
             role,
@@ -88,12 +91,15 @@ impl RenderContext<'_> {
                 paths: &data,
                 guards: &guards,
             },
-            launcher.as_ref(),
+            (launcher.as_ref(), &additions),
         )?;
-        files.extend(launcher);
+        files.extend(
+            [launcher, additions.environment, additions.secret_options]
+                .into_iter()
+                .flatten(),
+        );
         files.extend(self.boot_tracker(&member, &data));
 
-        let state = paths.unit_state_folder(&member.unit);
         let fingerprint_file = (format!("{state}/wanted"), config_fingerprint(&files, &unit));
         Ok(Some(DesiredInstance {
             dirs: service_folders(&paths, service_context.host_folder_name(), &data)
@@ -262,7 +268,7 @@ impl RenderContext<'_> {
         member: &InstanceView,
         values: &Value,
         data_folders: DataFolders<'_>,
-        java_launcher: Option<&DesiredFile>,
+        (java_launcher, additions): (Option<&DesiredFile>, &ProcessAdditions),
     ) -> Result<DesiredFile, RenderError> {
         let DataFolders {
             paths: data,
@@ -276,11 +282,10 @@ impl RenderContext<'_> {
         for (key, text) in &role.run.env {
             env.insert(key.clone(), self.renderer.render(&place, text, values)?);
         }
-        let command = self.render_words(&place, values, &role.run.command)?;
-        let mut line = CommandLine { command, env };
-        self.add_process_options(service_context, &member.id, role, &mut line);
+        let mut command = self.render_words(&place, values, &role.run.command)?;
+        additions.add_to_command(role, &mut command);
         if let Some(launcher) = java_launcher {
-            line.command.insert(0, launcher.path.clone());
+            command.insert(0, launcher.path.clone());
         }
 
         let guards: Vec<String> = guards
@@ -294,8 +299,9 @@ impl RenderContext<'_> {
 
         let unit = json!({ "unit": {
             "title": service_context.folder.descriptor.title, "member": member.id.to_string(),
-            "user": member.user.clone().unwrap_or_default(), "env": line.env,
-            "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
+            "user": member.user.clone().unwrap_or_default(), "env": env,
+            "environment_file": additions.environment.as_ref().map(|file| &file.path),
+            "command": command, "reload": self.render_words(&place, values, &role.run.reload)?,
             "before_start": self.render_words(&place, values, &role.run.before_start)?,
             "tmp": self.render_words(&place, values, role.run.tmp_folder.as_slice())?.pop(),
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,

@@ -156,7 +156,7 @@ fn overview_sums_bytes_to_copy() {
         [
             "Add      db.node 1 on a, b",
             "Move     replicas of 2 partitions, 120 MiB to copy",
-            "Install  runtime 1, db 1 on a (42 MiB to copy per host)",
+            "Install  nftables from apt, runtime 1, db 1 on a (42 MiB to copy per host)",
         ]
     );
 }

@@ -6,10 +6,12 @@
 //! - Versions: `kept_versions.rs`, `versions.rs`, `finalization.rs`, `version_advice.rs`, and
 //!   `packages_in_use.rs` for the files of one version.
 //! - Changes in phases: `migrations.rs` and `security_steps.rs`.
-//! - Fixed values: `generated_values.rs`, `secret_settings.rs` and `addresses.rs`.
+//! - Fixed values: `generated_values.rs`, `secret_settings.rs`, `addresses.rs` and
+//!   `default_standbys.rs`.
 //! - Dead hosts: `host_replacement.rs`.
 
 pub(crate) mod addresses;
+pub(crate) mod default_standbys;
 pub(crate) mod finalization;
 pub(crate) mod generated_values;
 pub(crate) mod host_replacement;

@@ -302,10 +302,6 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
             push_line(out, &format!("  - {key}={before}"));
             push_line(out, &format!("  + {key}={after}"));
         }
-        Step::SudoersRule { rule, .. } => {
-            push_line(out, &format!("+ {step}"));
-            push_line(out, &format!("  + {rule}"));
-        }
         Step::Package { size, sha256, .. } => {
             let from = match sha256.get(..12) {
                 Some(hash) => format!("{}, sha256 {hash}…", format_mebibytes(*size)),

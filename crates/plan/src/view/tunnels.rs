@@ -44,9 +44,6 @@ pub struct Tunnel {
     pub proxy: Option<DriverAction>,
     /// Whether clients speak TLS, which a proxy must terminate.
     pub is_tls: bool,
-    /// Whether the proxy authenticates with sdtd's own certificate, since clients have no
-    /// credentials.
-    pub uses_own_login: bool,
     /// The addresses to display, with `{}` in place of `localhost:PORT`. Several routes may share a
     /// port.
     addresses: Vec<ClientAddress>,
@@ -152,7 +149,6 @@ fn direct_tunnel(
         check: endpoint.and_then(|endpoint| endpoint.check.clone()),
         proxy: address.proxy.clone(),
         is_tls: spec.tls.iter().any(|tls| tls.ports.contains(&address.port)),
-        uses_own_login,
         addresses: vec![ClientAddress {
             service: member.id.service.clone(),
             name: name.to_owned(),
@@ -199,7 +195,6 @@ fn balanced_tunnels<'a>(
             check: None,
             proxy: None,
             is_tls: false,
-            uses_own_login: false,
             addresses: vec![ClientAddress {
                 service: role.service.clone(),
                 name: format!("{name} via {}", balancer.id.service),

@@ -35,7 +35,6 @@ impl FollowUp {
             RequestedAction::Stop(_)
             | RequestedAction::Destroy(_)
             | RequestedAction::FixHosts
-            | RequestedAction::AddSudoersRules(_)
             | RequestedAction::ChangeJob { .. } => Self::Nothing,
             _ => Self::VerifyAndPlan,
         }

@@ -6,7 +6,8 @@
 //! 3. Lock the cluster, and read the hosts again (`recheck`). If a deployment needs another plan by
 //!    now, release the lock and ask about that one. Any other plan, and a saved one, is refused if
 //!    its hosts have changed.
-//! 4. Let the operator save the inventory and the secrets, and execute the plan.
+//! 4. Let the operator save the inventory and the secrets, admit this machine to the firewall, and
+//!    execute the plan.
 //! 5. If it fails, roll back the services that ask for that (`failure_rollback`).
 //! 6. Otherwise verify the cluster and plan again, which must find nothing (`follow_up`). The lock
 //!    is still held: a run that waits for it would change what is being verified.
@@ -28,6 +29,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::client_addresses;
 
+use crate::admission::admit_operator;
 use crate::error::RunError;
 use crate::prepare::{
     DriftPolicy, PackagePolicy, PreparedPlan, Request, RequestedAction, check_outage, prepare_plan,
@@ -167,6 +169,7 @@ async fn warn_of_outages(
 /// Ends a run whose plan is empty. It verifies the cluster if the last change never was.
 async fn finish_unchanged(session: &Session, prepared: &PreparedPlan) -> RunOutcome {
     let mut run = complete_run(session, prepared);
+    admit_this_machine(session, prepared).await;
 
     let follow_up = FollowUp::of_request(&prepared.request);
     let marker = VerificationMarker::in_folder(&session.config.state_folder);
@@ -186,6 +189,7 @@ async fn execute(session: &Session, prepared: PreparedPlan, lock: &ClusterLock) 
     let view = prepared.plan.view.clone();
     let replaced = ReplacedFiles::of_plan(&prepared.plan);
 
+    admit_this_machine(session, &prepared).await;
     if follow_up.verifies() {
         VerificationMarker::in_folder(&session.config.state_folder).set();
     }
@@ -220,6 +224,15 @@ async fn execute(session: &Session, prepared: PreparedPlan, lock: &ClusterLock) 
         (run.instances, _) = instance_summaries(&session.create_prober(view)).await;
     }
     RunOutcome::Complete(Box::new(run))
+}
+
+/// It precedes the plan's steps, so that a new firewall cuts no connection of this machine.
+async fn admit_this_machine(session: &Session, prepared: &PreparedPlan) {
+    if FollowUp::of_request(&prepared.request) != FollowUp::Nothing {
+        for warning in admit_operator(session, &prepared.observed).await {
+            session.events.emit_warning(warning);
+        }
+    }
 }
 
 /// Returns the part of a run's result that its plan decides.

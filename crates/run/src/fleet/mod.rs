@@ -26,8 +26,7 @@ pub use connect::{
     ConnectOptions, ConnectResult, HostErrors, accept_host_keys, connect_hosts, ssh_options,
 };
 pub use sudo::{
-    AskPassword, PASSWORD_VARIABLE, SudoKeyring, Variables, become_root_if_free,
-    is_password_variable,
+    AskPassword, SudoKeyring, SudoUsers, Variables, become_root_if_free, is_password_variable,
 };
 
 /// Connects to more hosts during a run, in the same way as to those of the inventory.

@@ -16,17 +16,18 @@ use futures_util::future::join_all;
 
 use sdtd_host::{HostError, RemoteHost, ShellHost, SudoPassword};
 use sdtd_model::id::HostName;
-use sdtd_plan::SudoUsers;
+use sdtd_security::SUDO_PASSWORD_VARIABLE;
 
 use super::connect::ConnectResult;
 
-/// The variable with the password of all hosts. With `_PI1` at its end, it is for the host `pi1`.
-pub const PASSWORD_VARIABLE: &str = "SDTD_SUDO_PASSWORD";
 /// How many typed passwords a host may refuse, as with sudo itself.
 const MAX_PASSWORD_ATTEMPTS: usize = 3;
 
 /// Variables of the secrets or of the environment, by name.
 pub type Variables = BTreeMap<String, String>;
+
+/// The SSH user of each host whose sudo asks for a password.
+pub type SudoUsers = BTreeMap<HostName, String>;
 
 /// Asks the user for the password of these hosts. The second argument says why the previous
 /// password failed.
@@ -35,16 +36,16 @@ pub type AskPassword<'a> = &'a (dyn Fn(&SudoUsers, Option<String>) -> io::Result
 /// Whether a variable has a password for sudo.
 #[must_use]
 pub fn is_password_variable(name: &str) -> bool {
-    name.starts_with(PASSWORD_VARIABLE)
+    name.starts_with(SUDO_PASSWORD_VARIABLE)
 }
 
 fn variable_of_host(host: &HostName) -> String {
     let suffix = host.as_str().to_uppercase().replace(['-', '.'], "_");
-    format!("{PASSWORD_VARIABLE}_{suffix}")
+    format!("{SUDO_PASSWORD_VARIABLE}_{suffix}")
 }
 
 fn stored_password<'a>(stored: &'a Variables, host: &HostName) -> Option<&'a String> {
-    let names = [variable_of_host(host), PASSWORD_VARIABLE.to_owned()];
+    let names = [variable_of_host(host), SUDO_PASSWORD_VARIABLE.to_owned()];
     let mut values = names.iter().filter_map(|name| stored.get(name));
     values.find(|value| !value.is_empty())
 }
@@ -267,7 +268,7 @@ impl SudoKeyring {
         let mut logins = attempts.accepted.values();
         let is_shared = logins.all(|login| login.password == first.password);
         if is_shared {
-            variables.insert(PASSWORD_VARIABLE.to_owned(), first.password.clone());
+            variables.insert(SUDO_PASSWORD_VARIABLE.to_owned(), first.password.clone());
         }
         for (host, login) in &attempts.accepted {
             if is_shared {
@@ -411,9 +412,12 @@ mod tests {
                 host,
             });
         }
-        let stored = stored
-            .iter()
-            .map(|(suffix, value)| (format!("{PASSWORD_VARIABLE}{suffix}"), (*value).to_owned()));
+        let stored = stored.iter().map(|(suffix, value)| {
+            (
+                format!("{SUDO_PASSWORD_VARIABLE}{suffix}"),
+                (*value).to_owned(),
+            )
+        });
         let questions = Mutex::new(Vec::new());
         let ask = |users: &SudoUsers, _: Option<String>| {
             let mut questions = questions.lock().unwrap();
@@ -457,10 +461,12 @@ mod tests {
         assert_eq!(questions, ["h-1 h-2 h-3", "h-2"]);
         assert_eq!(tried, ["a", "a b", "a"]);
 
-        let mut variables = Variables::from([(format!("{PASSWORD_VARIABLE}_H_3"), "old".into())]);
+        let mut variables =
+            Variables::from([(format!("{SUDO_PASSWORD_VARIABLE}_H_3"), "old".into())]);
         keyring.store_in(&mut variables);
         let stored: Vec<_> = variables.iter().map(|(k, v)| format!("{k}={v}")).collect();
-        let expected = ["H_1=a", "H_2=b", "H_3=a"].map(|end| format!("{PASSWORD_VARIABLE}_{end}"));
+        let expected =
+            ["H_1=a", "H_2=b", "H_3=a"].map(|end| format!("{SUDO_PASSWORD_VARIABLE}_{end}"));
         assert_eq!(stored, expected);
         assert!(keyring.users_not_in(&variables).is_empty());
     }

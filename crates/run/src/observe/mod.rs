@@ -5,6 +5,7 @@
 //!
 //! `jobs` and `security` ask the running services for what the facts do not show.
 
+pub(crate) mod connected_clients;
 pub(crate) mod connectors;
 pub(crate) mod facts;
 pub(crate) mod jobs;

@@ -265,6 +265,7 @@ fn placement_goal(
         .filter(|member| !leaving.contains(&member.id))
         .count();
     let internal_replicas = u16::try_from(staying.min(DEFAULT_REPLICAS)).unwrap_or(1);
+    let members_before = count_members_before(view, role, &joining);
     let replication = cluster
         .topics
         .iter()
@@ -282,10 +283,23 @@ fn placement_goal(
         internal: Some(internal_replicas),
         racks: racks.collect(),
         at_least: options.min_replication,
+        members_before: members_before.and_then(|count| u16::try_from(count).ok()),
         free: free_bytes(planner.input(), role, placement),
         throttle: options.throttle,
         begun: begun.to_vec(),
     }
+}
+
+/// Returns how many members a role had before these join; `None` if none does.
+pub(super) fn count_members_before(
+    view: &ClusterView,
+    role: &RoleRef,
+    joining: &BTreeSet<InstanceId>,
+) -> Option<usize> {
+    let earlier = view
+        .members_of_role(role)
+        .filter(|member| !joining.contains(&member.id));
+    (!joining.is_empty()).then(|| earlier.count())
 }
 
 /// Asks each quorum for members that lack a vote or are listed with an old address, and adds the

@@ -25,6 +25,7 @@ use crate::observed::Observed;
 use crate::session::Session;
 
 use super::connections::require_connections;
+use super::cut_off_clients::check_cut_off_clients;
 use super::data_moves::{add_vote_repairs, plan_moves};
 use super::discovered_values::discover_unrecorded_values;
 use super::dynamic_drift::find_dynamic_drift;
@@ -98,6 +99,7 @@ async fn plan_deployment(
     let observed = planner.observed;
     let placement = session.planned_placement(observed);
 
+    let cut_off_clients = check_cut_off_clients(&planner).await?;
     require_floating_address(session, planner.input()).await?;
     let missing_tools = require_package_sources(session, planner.input()).await?;
     let (packages, files) = offer_packages(&planner, &placement, package_policy).await?;
@@ -154,6 +156,7 @@ async fn plan_deployment(
     let warnings = &mut plan.warnings;
     warnings.extend(observed.removed_host_notes(&placement));
     warnings.extend(accepted_losses);
+    warnings.extend(cut_off_clients);
     warnings.extend(few_replicas.iter().cloned());
     warnings.extend(missing_tools);
     warnings.extend(foreign_code);

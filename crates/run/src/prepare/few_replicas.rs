@@ -9,7 +9,7 @@ use sdtd_model::id::ServiceName;
 use sdtd_model::text_for_people::join_first;
 use sdtd_plan::Placement;
 
-use super::data_moves::{DEFAULT_REPLICAS, ScalingRole};
+use super::data_moves::{DEFAULT_REPLICAS, ScalingRole, count_members_before};
 use super::planner::RequestPlanner;
 
 /// How many topics are named in the message.
@@ -17,8 +17,8 @@ const MAX_LISTED_NAMES: usize = 10;
 
 /// Returns notes on the topics that could have more replicas, if members join or are rebalanced.
 ///
-/// Topics that the inventory names are left out, and so is everything if the request sets a
-/// minimum.
+/// Topics that the inventory names are left out, and those that get more replicas with the new
+/// members. So is everything if the request sets a minimum.
 pub(super) async fn few_replicas_notes(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
@@ -34,7 +34,8 @@ pub(super) async fn few_replicas_notes(
 
     let view = planner.cluster_view();
     for role in view.roles.iter().map(|role| &role.role) {
-        if !is_rebalance && ScalingRole::of_role(role, placement).joining.is_empty() {
+        let joining = ScalingRole::of_role(role, placement).joining;
+        if !is_rebalance && joining.is_empty() {
             continue;
         }
         let data = planner.role_spec(role).and_then(|spec| spec.data.as_ref());
@@ -67,8 +68,10 @@ pub(super) async fn few_replicas_notes(
         let replication_factor = view.members_of_role(role).count().min(DEFAULT_REPLICAS);
         let is_in_inventory =
             |topic: &TopicInfo| planner.observed.cluster.topics.contains_key(&topic.name);
+        let members_before = count_members_before(&view, role, &joining);
         let few = topics
             .iter()
+            .filter(|topic| Some(topic.replication) != members_before)
             .filter(|t| !t.internal && t.replication < replication_factor && !is_in_inventory(t));
         notes.extend(few_replicas_note(
             &few.collect::<Vec<_>>(),

@@ -12,6 +12,7 @@
 
 mod apt_availability;
 pub(crate) mod connections;
+mod cut_off_clients;
 mod data_moves;
 mod deleted_data;
 mod deployment;
@@ -23,7 +24,6 @@ mod floating_address;
 mod host_replacement;
 mod local_tools;
 mod native_code;
-mod operator_access;
 mod outage;
 mod package_search;
 mod package_verification;
@@ -43,7 +43,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::{
     InstanceSelection, PlanInput, check_may_destroy, host_checks, plan_destroy, plan_fixes,
-    plan_job_action, plan_restart, plan_start, plan_stop, plan_sudoers_rules, roll_option_refusals,
+    plan_job_action, plan_restart, plan_start, plan_stop, roll_option_refusals,
 };
 
 use crate::error::{RunError, refuse_if_any};
@@ -55,7 +55,6 @@ pub use apt_availability::check_apt_packages;
 pub use connections::{check_connections, test_connections};
 pub use floating_address::check_floating_address;
 pub use local_tools::check_local_tools;
-pub use operator_access::check_operator_access;
 pub use outage::{OutagePolicy, check_outage};
 pub use package_search::{PackagePolicy, fetch_packages};
 pub use prepared_plan::{DriftPolicy, PreparedPlan};
@@ -108,11 +107,6 @@ async fn plan_action(
             let observed = observe_majority(session).await?;
             let input = session.plan_input(&observed);
             let plan = plan_fixes(input, &host_checks(input)?);
-            Ok(PreparedPlan::new(session, request, observed, plan))
-        }
-        RequestedAction::AddSudoersRules(users) => {
-            let observed = observe_majority(session).await?;
-            let plan = plan_sudoers_rules(session.plan_input(&observed), users);
             Ok(PreparedPlan::new(session, request, observed, plan))
         }
         RequestedAction::ChangeJob {

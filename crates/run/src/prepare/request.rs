@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, JobName, ServiceName};
-use sdtd_plan::{InstanceSelection, PlanOptions, RollOptions, SecurityAction, SudoUsers};
+use sdtd_plan::{InstanceSelection, PlanOptions, RollOptions, SecurityAction};
 use sdtd_plan_model::JobAction;
 
 pub use sdtd_plan::DataRemoval;
@@ -71,8 +71,6 @@ pub enum RequestedAction {
     Destroy(DataRemoval),
     /// Apply the fixes that `sdtd check` proposes.
     FixHosts,
-    /// Let these users run sudo without a password.
-    AddSudoersRules(SudoUsers),
     /// Start or stop one job, or write a savepoint of it.
     ChangeJob {
         /// The service that runs the job.

@@ -81,13 +81,24 @@ pub(super) async fn is_own_client(connection: &TcpStream) -> bool {
         for file in ["/proc/net/tcp", "/proc/net/tcp6"] {
             tables += &tokio::fs::read_to_string(file).await.unwrap_or_default();
         }
-        has_same_owner(&tables, server, client)
+        has_same_owner(&tables, server, client) || is_from_windows(&tables, server, client)
     } else {
         let sockets = list_sockets_with_lsof(server.port()).await;
         has_same_owner_by_lsof(&sockets, server, client)
     };
     // After a reset, the connection has no peer, and its addresses may belong to a new one.
     is_own && connection.peer_addr().is_ok()
+}
+
+/// Whether sdtd runs in WSL, and Linux has no socket of the client. Windows does not say whose it is.
+fn is_from_windows(tables: &str, server: SocketAddr, client: SocketAddr) -> bool {
+    let is_of_client = |line: &str| {
+        let addresses = line.split_whitespace().skip(1).take(2);
+        addresses
+            .map(parse_proc_address)
+            .eq([Some(client), Some(server)])
+    };
+    std::env::var_os("WSL_DISTRO_NAME").is_some() && !tables.lines().any(is_of_client)
 }
 
 /// Lists the sockets to and from a port on a system without `/proc`; empty if `lsof` fails.

@@ -4,7 +4,7 @@
 //!    A connection waits while no instance qualifies.
 //! 2. With a proxy, each member that the service advertises gets a local port of its own.
 //! 3. Lost SSH connections are opened again in the background, also to hosts that were off at first.
-//! 4. A port that authenticates with sdtd's own certificate accepts only the operator's processes.
+//! 4. A port accepts only the operator's processes and root's, since it leads past the firewall.
 
 mod loopback;
 
@@ -187,7 +187,7 @@ impl TunnelServer {
             };
             let (server, member) = (Arc::clone(&self), member.clone());
             self.shared.spawn(async move {
-                if server.tunnel.uses_own_login && !is_own_client(&client).await {
+                if !is_own_client(&client).await {
                     debug!(port, "refused a client of another user");
                 } else if let Err(error) = server.serve_client(client, member).await {
                     debug!(port, %error, "a connection through a tunnel failed");

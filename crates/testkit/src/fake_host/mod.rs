@@ -307,6 +307,7 @@ impl InMemoryHost for FakeHost {
             resolves: resolvable_names(state, &self.host, &request.names),
             looks_up: !state.lacks_getent,
             addresses: state.address.into_iter().collect(),
+            mac_addresses: BTreeMap::new(),
             swappiness: state.swappiness,
             service_accounts: state.users.intersection(&request.users).cloned().collect(),
             damaged_files: request

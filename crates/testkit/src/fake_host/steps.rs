@@ -79,14 +79,6 @@ impl FakeHostState {
                 );
             }
             Step::Sysctl { before, after, .. } => return self.set_sysctl(before, after),
-            Step::SudoersRule { path, rule } => {
-                let file = FileFact {
-                    text: format!("{rule}\n"),
-                    mode: "0440".to_owned(),
-                    owner: "root".to_owned(),
-                };
-                self.files.insert(path.clone(), file);
-            }
             Step::Package {
                 sha256,
                 store,

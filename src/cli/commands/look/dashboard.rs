@@ -15,6 +15,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::{format_alerting_rules, format_grafana_dashboard};
 use sdtd_plan::{Diagram, current_exposures, find_topic_service, planned_memory_budgets};
+use sdtd_run::admission::admit_operator;
 use sdtd_run::fleet::Fleet;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::{Observed, RunConfig, Session};
@@ -219,6 +220,7 @@ async fn stay_connected(
     let mut saved_at = modification_time(&path);
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
     let observed = observe_reachable(&run.session).await;
+    admit_operator(&run.session, &observed).await;
     if let Err(error) = observed.refuse_taken_hosts() {
         run.close().await;
         return Err(CommandFailure::from(error).into());

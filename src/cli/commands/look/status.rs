@@ -26,6 +26,7 @@ use sdtd_plan::{
     list_subscriptions, owning_cluster, status_notes, taken_host_refusals,
 };
 use sdtd_plan_model::InstanceView;
+use sdtd_run::admission::admit_operator;
 use sdtd_run::apply::VerificationMarker;
 use sdtd_run::exec::is_error_line;
 use sdtd_run::fleet::{ConnectResult, host_state_paths};
@@ -239,14 +240,16 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         .with_shared_answers();
     let input = run.session.plan_input(&observed);
     let subscriptions = list_subscriptions(input, &prober.view);
-    let ((boards, certificates), stalled, mut security, mut rows, engines, connectors) = tokio::join!(
+    let ((boards, certificates), stalled, mut security, admission, mut rows, engines, connectors) = tokio::join!(
         examine_hosts(run, &observed, &prober),
         find_stalls(run, &observed, &subscriptions),
         security_notes(&run.session, &observed, &prober),
+        admit_operator(&run.session, &observed),
         instance_rows(&prober, &observed),
         observe_jobs(&run.session, &observed),
         observe_connectors(&run.session, &observed)
     );
+    security.extend(admission);
     let mut connectors = connector_rows(&observed.cluster, &connectors);
     mark_stalled(stalled, &mut rows, &mut connectors);
     let mut jobs = job_rows(&observed.cluster, &engines);

@@ -8,15 +8,15 @@ use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::examine_boards;
 use sdtd_plan::{
-    Audience, CheckKind, CheckVerdict, Exposure, HostCheck, PackageOffers, SudoUsers,
-    current_exposures, exposure_help, foreign_thing_problems, group_equal_checks, host_checks,
-    sudo_password_check, sudoers_rule,
+    CheckKind, CheckVerdict, Exposure, HostCheck, PackageOffers, current_exposures, exposure_help,
+    foreign_thing_problems, group_equal_checks, host_checks, sudo_password_check,
 };
 use sdtd_run::Observed;
+use sdtd_run::admission::check_operator_access;
 use sdtd_run::observe::{check_certificates, observe_reachable};
 use sdtd_run::prepare::{
     Request, RequestedAction, check_apt_packages, check_connections, check_floating_address,
-    check_local_tools, check_operator_access, check_system_settings,
+    check_local_tools, check_system_settings,
 };
 
 use crate::cli::args::global::GlobalArgs;
@@ -36,7 +36,7 @@ use crate::report::{StatusMark, remove_control_characters, standard_output};
 pub struct CheckArgs {
     #[command(flatten)]
     inventory: InventoryArg,
-    /// Fix problems that are safe to fix, and offer sudo without a password; shows each plan, with how to undo it, and asks.
+    /// Fix problems that are safe to fix; shows the plan, with how to undo it, and asks.
     #[arg(long)]
     apply: bool,
 }
@@ -64,22 +64,11 @@ struct CheckDocument<'a> {
 /// `Failed` for a failed check, `Refused` if something on a host conflicts with the cluster, and
 /// `Unreachable`.
 pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> CommandResult {
-    let mut found = check_hosts(global, args).await?;
-    found
-        .sudo_users
-        .retain(|_, user| sudoers_rule(user).is_some());
-    if !args.apply || !found.can_fix && found.sudo_users.is_empty() {
+    let found = check_hosts(global, args).await?;
+    if !args.apply || !found.can_fix {
         return found.result;
     }
-
-    if found.can_fix {
-        apply_fixes(global, args, RequestedAction::FixHosts).await?;
-    }
-    // Passwordless sudo is confirmed separately: the user may want only the other fixes.
-    if !found.sudo_users.is_empty() {
-        let action = RequestedAction::AddSudoersRules(found.sudo_users);
-        apply_fixes(global, args, action).await?;
-    }
+    apply_fixes(global, args).await?;
 
     // Check again: the problems that remain decide the exit code.
     check_hosts(global, args).await?.result
@@ -88,8 +77,6 @@ pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> 
 struct HostFindings {
     /// Whether sdtd can fix any of the problems.
     can_fix: bool,
-    /// The users whose sudo asks for a password that is not in the secrets.
-    sudo_users: SudoUsers,
     /// The command's result if nothing is fixed: an error if a check failed or a host was unreachable.
     result: CommandResult,
 }
@@ -101,7 +88,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let input = run.session.plan_input(&observed);
     let checks = host_checks(input).map_err(CommandFailure::from);
     let connections = check_connections(&run.session, input, |_| true).await;
-    let access = check_operator_access(&run.session, input).await;
+    let access = check_operator_access(&run.session, &observed).await;
     let floating = check_floating_address(&run.session, input).await;
     let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
     let certificates = check_certificates(&run.session, &observed);
@@ -146,7 +133,6 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
 
     Ok(HostFindings {
         can_fix: checks.iter().any(|check| check.fix.is_some()),
-        sudo_users,
         result: fail_by_verdict(global, &document, &observed),
     })
 }
@@ -199,11 +185,7 @@ fn fail_by_verdict(
     }
 }
 
-async fn apply_fixes(
-    global: &GlobalArgs,
-    args: &CheckArgs,
-    action: RequestedAction,
-) -> CommandResult {
+async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> CommandResult {
     let opened = open_inventory(global, &args.inventory)?;
     let run = begin_run(
         global,
@@ -215,7 +197,7 @@ async fn apply_fixes(
     apply_request(
         global,
         run,
-        Request::from(action).into(),
+        Request::from(RequestedAction::FixHosts).into(),
         &TimingsArg::default(),
     )
     .await
@@ -271,7 +253,7 @@ fn print_checks(
             if let Some(help) = &check.help {
                 out.write_wrapped(&format!("    help: {help}"))?;
             }
-            if args.apply && check.fix.is_none() && kind != CheckKind::Sudo {
+            if args.apply && check.fix.is_none() {
                 out.write_line("    sdtd can't fix this for you")?;
             }
         }
@@ -280,7 +262,7 @@ fn print_checks(
     let mut open = document
         .open
         .iter()
-        .filter(|exposure| exposure.who != Audience::Hosts)
+        .filter(|exposure| exposure.who.is_beyond_default())
         .peekable();
     if open.peek().is_some() {
         for exposure in open {

@@ -1,7 +1,6 @@
 //! `sdtd init`: a first inventory, by a few questions on a terminal, by flags, or from an example.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
@@ -138,38 +137,13 @@ fn ask_for_draft(
     )?;
     let hosts = ask_for_hosts(asking, args)?;
     let chosen = ask_for_services(asking, args, catalog, hosts.len())?;
-    let services = ask_for_counts(asking, args, catalog, &chosen, hosts.len())?;
+    let services = ask_for_counts(asking, args, catalog, &chosen, &hosts)?;
     Ok(InventoryDraft {
         cluster,
-        operator_address: find_own_address(&hosts),
         hosts,
         services,
         variants: chosen.variants,
     })
-}
-
-/// Returns this machine's source address on the route to the first host. If the host's name does
-/// not resolve yet, returns the source address of the default route.
-fn find_own_address(hosts: &DraftHosts) -> Option<IpAddr> {
-    /// A documentation address (RFC 5737), which only the default route matches.
-    const TEST_NET_ADDRESS: &str = "203.0.113.1";
-
-    let DraftHosts::Ssh { hosts, .. } = hosts else {
-        return None;
-    };
-    let (_, first) = hosts.first()?;
-
-    // Connecting a UDP socket only chooses a route, and sends nothing.
-    let found = UdpSocket::bind("0.0.0.0:0").and_then(|socket| {
-        socket
-            .connect((first.as_str(), 22))
-            .or_else(|_| socket.connect((TEST_NET_ADDRESS, 22)))?;
-        socket.local_addr()
-    });
-    found
-        .inspect_err(|error| tracing::debug!(%error, "the address of this machine is not known"))
-        .ok()
-        .map(|address| address.ip())
 }
 
 fn cluster_question() -> OptionQuestion<'static> {
@@ -384,8 +358,14 @@ fn ask_for_counts(
     args: &InitArgs,
     catalog: &Catalog,
     chosen: &ChosenServices,
-    host_count: usize,
+    hosts: &DraftHosts,
 ) -> Result<IndexMap<ServiceName, IndexMap<String, u16>>, CommandFailure> {
+    let host_count = hosts.len();
+    let ssh_hosts = if matches!(hosts, DraftHosts::Ssh { .. }) {
+        host_count
+    } else {
+        0
+    };
     let given = parse_given_counts(&args.counts)?;
     let (mut all, mut known) = (IndexMap::new(), Vec::new());
     for name in &chosen.names {
@@ -399,11 +379,13 @@ fn ask_for_counts(
         let roles = folder.descriptor.roles_with(&settings);
         let mut own_counts = IndexMap::new();
         for (key, count) in roles_with_counts(roles.map(|(_, role)| role)) {
+            let with_standby = count.standby_service(ssh_hosts).map(|_| 2);
+            let default = with_standby.or_else(|| suggested_count(count, host_count));
             let question = OptionQuestion {
                 list: String::new(),
                 text: format!("{name}: number of {key}"),
                 flag: "`--count KEY=N`",
-                default: suggested_count(count, host_count).map(|n| n.to_string()),
+                default: default.map(|n| n.to_string()),
             };
             // Two services may have the same key.
             let full_key = format!("{name}.{key}");

@@ -1,6 +1,6 @@
 services:
   zookeeper: { <<: *each, servers: 3, heap: 64M, jvm: *quick }
-  kafka: { <<: *each, brokers: 3, heap: 256M, jvm: *quick, config: { log.flush.interval.messages: 1 } }
+  kafka: { <<: *each, brokers: 3, heap: 256M, jvm: *quick }
   connect: { <<: *each, workers: [pi1, pi3], jvm: *quick }
   postgresql: { <<: *each, servers: [pi1, pi2] }
   influxdb: { <<: *each, servers: [pi1, pi2] }

@@ -333,21 +333,41 @@ fn foreign_reassignments<'a>(
         .collect()
 }
 
-/// Returns the goal's replica count for a topic, else the larger of its current one and `at_least`;
+/// Returns the goal's replica count for a topic, else the larger of its current one and its minimum;
 /// `None` keeps it.
 fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> Option<usize> {
     let named = wanted.replication.get(&topic.name).copied();
     let named = named.or(wanted.internal.filter(|_| topic.internal));
     let had = topic.partitions.iter().map(|p| p.replicas.len()).max();
-    let raised = had.max(wanted.at_least.map(usize::from));
-    let raised = raised.filter(|_| may_raise_replication(topic, wanted));
-    Some(named.map(usize::from).or(raised)?.max(1))
+    let raised = || had.max(Some(min_replication(topic, wanted)?));
+    Some(named.map(usize::from).or_else(raised)?.max(1))
 }
 
-/// Whether the goal has a minimum replica count that applies to a topic: one that is neither
-/// internal nor named in it.
-fn may_raise_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> bool {
-    wanted.at_least.is_some() && !topic.internal && !wanted.replication.contains_key(&topic.name)
+/// Returns the goal's minimum replica count for a topic that is neither internal nor named in it.
+fn min_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> Option<usize> {
+    if topic.internal || wanted.replication.contains_key(&topic.name) {
+        return None;
+    }
+    if let Some(at_least) = wanted.at_least {
+        return Some(at_least.into());
+    }
+
+    let (_, had) = topic.replication_range()?;
+    let is_outgrown = wanted.members_before.map(usize::from) == Some(had);
+    let default = wanted.internal.map(usize::from);
+    // After an interruption, only the run's moves show that the topic was to grow.
+    let grown = || {
+        let moves = wanted.begun.iter().flat_map(|begun| match &begun.change {
+            ServiceChange::Replicas(ReplicaChange::Move(batch)) => batch.moves.as_slice(),
+            _ => &[],
+        });
+        let growing =
+            moves.filter(|moved| moved.topic == topic.name && moved.to.len() > moved.from.len());
+        growing.map(|moved| moved.to.len()).max().min(default)
+    };
+    default
+        .filter(|default| is_outgrown && had < *default)
+        .or_else(grown)
 }
 
 /// Adds sdtd's ongoing reassignments to the moves, so that they are waited for as well.
@@ -420,7 +440,7 @@ async fn min_isr_changes(
         let is_raised = has_pending_min_isr_rise(&topic, wanted)
             || changing
                 .topic(&topic)
-                .is_some_and(|found| may_raise_replication(found, wanted));
+                .is_some_and(|found| min_replication(found, wanted).is_some());
 
         if topic == TRANSACTION_STATE_TOPIC && to < now {
             before.push(change);

@@ -358,12 +358,11 @@ async fn warn_of_shorter_retention(
     Ok(())
 }
 
-/// Returns the default replication factor: the number of brokers, but at most three. Brokers on
-/// unreachable hosts don't count, since they can't be assigned a replica.
+/// Returns the default replication factor: the number of brokers, but at most three. A broker that
+/// is off counts, and gets its replicas when it is back.
 fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
     let brokers = view.client_facing_instances(service);
-    let reachable = brokers.filter(|broker| view.is_host_reachable(broker));
-    i16::try_from(reachable.count().clamp(1, 3)).unwrap_or(3)
+    i16::try_from(brokers.count().clamp(1, 3)).unwrap_or(3)
 }
 
 fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), CommandFailure> {

@@ -18,6 +18,8 @@ use sdtd_driver::drill::{
 use sdtd_model::StopSignal;
 use sdtd_model::event::Problem;
 use sdtd_model::units::{self, SizeBase};
+use sdtd_run::Observed;
+use sdtd_run::admission::admit_operator;
 use sdtd_run::observe::observe_all;
 
 use crate::cli::args::global::GlobalArgs;
@@ -164,12 +166,21 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
     Ok(())
 }
 
+/// A drill's load connects as clients do, so the firewall must admit this machine.
+async fn observe_and_admit(run: &CommandRun) -> Result<Observed, CommandFailure> {
+    let observed = observe_all(&run.session).await?;
+    for warning in admit_operator(&run.session, &observed).await {
+        run.events.emit_warning(warning);
+    }
+    Ok(observed)
+}
+
 /// Creates the topic if it is missing, and checks its settings. The load does not start yet.
 async fn prepare_load(
     run: &CommandRun,
     args: &LoadArgs,
 ) -> Result<Box<dyn PreparedLoad>, CommandFailure> {
-    let observed = observe_all(&run.session).await?;
+    let observed = observe_and_admit(run).await?;
     let service = find_drill_service(run, &observed)?;
     let load = LoadSpec {
         topic: args.topic.clone(),
@@ -275,7 +286,7 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
 /// Checks a finished load for lost messages. The check moves partition leaders, so it takes the
 /// cluster lock. A failed verdict is returned as `Ok` too.
 async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdict, CommandFailure> {
-    let observed = observe_all(&run.session).await?;
+    let observed = observe_and_admit(run).await?;
     let service = find_drill_service(run, &observed)?;
     let window = args.from.zip(args.to);
     let check = LoadCheck {
