@@ -16,9 +16,9 @@ DAY_SECONDS = 86_400
 UNIT_CGROUP = re.compile(r"/sdtd-lab/(\w+)/.*/([^/]+)\.service$", re.MULTILINE)
 
 
-def flush_disk(host):
+def flush_disk(host, mount="disk"):
     """Writes a host's dirty pages, and returns the bytes and the flushes that its disk has taken since it was made."""
-    disk = LAB / "hosts" / host / "disk"
+    disk = LAB / "hosts" / host / mount
     run("sync", "-f", disk)
     device = os.stat(disk).st_dev
     # The fields: Documentation/block/stat.rst of Linux.
