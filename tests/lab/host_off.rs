@@ -159,6 +159,9 @@ fn check_writes(cli: &Cli) {
 fn check_changes(cli: &Cli) {
     run(cli, "topics create later").assert_success();
     run(cli, "produce later hello").assert_success();
+    let listing = format!("kcat -b {} -L -t later", address("pi2"));
+    let listing = run_with_timeout(&mut cli.shell(&listing), 60);
+    listing.assert_contains(&[",1, isrs: "]);
     run(cli, "topics delete doomed").assert_success();
     run(cli, "groups reset readers --to beginning").assert_success();
 

@@ -4,29 +4,20 @@ use crate::support::cli::{Cli, run_with_timeout};
 
 use super::{CURRENT_VERSIONS, DestroyOnDrop, first_address, write_inventory};
 
-pub fn topics_get_three_replicas_with_new_brokers_and_while_one_is_off() {
+pub fn a_topic_of_a_single_broker_gets_three_replicas_with_new_brokers() {
     let cli = Cli::new();
     let path = write_inventory(&cli, &CURRENT_VERSIONS, "");
     let _cluster = DestroyOnDrop(&cli, path.clone());
     let inventory = std::fs::read_to_string(&path).unwrap();
     cli.write_inventory(&inventory.replace("brokers: 3", "brokers: 1"));
     let run = |script: &str| run_with_timeout(&mut cli.shell(script), 600).assert_success();
-    let assert_three_replicas = |topic: &str| {
-        let listing = run(&format!(
-            "kcat -b {} -L -J -t {topic}",
-            first_address(&path)
-        ));
-        let metadata: serde_json::Value = serde_json::from_str(&listing.stdout).unwrap();
-        let replicas = &metadata["topics"][0]["partitions"][0]["replicas"];
-        assert_eq!(replicas.as_array().unwrap().len(), 3, "{listing}");
-        let described = run(&format!("sdtd topics describe {topic}")).stdout;
-        assert!(!described.contains("min.insync.replicas=1"), "{described}");
-    };
 
     run("sdtd deploy --yes; sdtd topics create early --yes; sdtd scale --brokers 3 --yes");
-    assert_three_replicas("early");
 
-    run("sh local/tried/n3/var/lib/sdtd/tried/units/kafka-broker/ctl stop");
-    run("sdtd topics create late --yes; sdtd produce late kept");
-    assert_three_replicas("late");
+    let listing = run(&format!("kcat -b {} -L -J -t early", first_address(&path)));
+    let metadata: serde_json::Value = serde_json::from_str(&listing.stdout).unwrap();
+    let replicas = &metadata["topics"][0]["partitions"][0]["replicas"];
+    assert_eq!(replicas.as_array().unwrap().len(), 3, "{listing}");
+    let described = run("sdtd topics describe early").stdout;
+    assert!(!described.contains("min.insync.replicas=1"), "{described}");
 }

@@ -30,7 +30,7 @@ pub const TESTS: &[ClusterTest] = cluster_tests!["local", OnThisMachine;
     Long: data_safety::znodes::nodes_are_restored_over_damage_and_one_by_one "zookeeper backup",
     Long: data_safety::topics::unusual_topics_are_restored_and_reported_accurately "kafka zookeeper backup tests/fixtures/round-trip",
     Long: data_safety::topics::random_topics_round_trip "kafka zookeeper backup tests/fixtures/round-trip",
-    Long: default_replicas::topics_get_three_replicas_with_new_brokers_and_while_one_is_off "kafka zookeeper",
+    Long: default_replicas::a_topic_of_a_single_broker_gets_three_replicas_with_new_brokers "kafka zookeeper",
     Long: deploy::kafka_2_with_zookeeper_is_deployed_used_and_rolled "kafka zookeeper",
     Long: deploy::kraft_3_is_deployed_used_and_rolled "kafka",
     Long: deploy::combined_kraft_4_is_deployed_used_and_rolled "kafka",

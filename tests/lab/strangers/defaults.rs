@@ -91,8 +91,16 @@ fn assert_next_holder_of_an_address_is_refused(lab: &Lab) {
     lab.on(STRANGER, &script);
     lab.on(
         "pi1",
-        &format!("ip neigh flush {SECOND_ADDRESS}; grep '^{SECOND_ADDRESS} ' {OPERATORS_FILE}"),
+        &format!("grep '^{SECOND_ADDRESS} ' {OPERATORS_FILE}"),
     );
+    // As a DHCP client does, it makes itself known by ARP.
+    let connect = "ip neigh flush 10.77.0.1; timeout 2 bash -c 'exec 3<>/dev/tcp/10.77.0.1/22'";
+    wait_for("pi1 answers the address's next holder", 20, || {
+        let output = lab.try_on(STRANGER, connect);
+        (output.code == Some(0))
+            .then_some(())
+            .ok_or(output.to_string())
+    });
     assert_reachable(lab, "pi1", &[22]);
 }
 

@@ -69,11 +69,11 @@ fn assert_master_asks_for_a_password(cli: &Cli) {
     let master = format!("spark://{}:7077", address(20 + 3 * cluster_index(cli), 0));
     let script = format!(
         "stat -c %a $(grep -rl spark.authenticate.secret local/tried/n1/etc/spark --include '*.conf') | sort -u
-        java -cp 'local/tried/n1/opt/spark/jars/*' org.apache.spark.deploy.Client kill {master} none 2>&1"
+        SPARK_LOCAL_IP=127.0.0.1 java -cp 'local/tried/n1/opt/spark/jars/*' org.apache.spark.deploy.Client kill {master} none 2>&1"
     );
     let output = run_with_timeout(&mut cli.shell(&script), 120);
     assert_eq!(output.stdout.lines().next(), Some("600"), "{output}");
-    output.assert_contains(&["Unknown message type"]);
+    output.assert_contains(&["Expected SaslMessage"]);
 }
 
 pub fn spark_runs_jobs_in_sql_and_from_a_jar() {
