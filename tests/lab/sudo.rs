@@ -122,7 +122,7 @@ fn check_prompts_and_errors(lab: &Lab) {
     for script in ["sdtd check --apply --yes", "sdtd destroy --yes"] {
         run_in_terminal(&cli, script, &["lab\n", &other]).assert_success();
     }
-    lab.on("pi1", "! grep -r '^pw .*NOPASSWD' /etc/sudoers.d");
+    lab.on("pi2", "! grep -r '^pw .*NOPASSWD' /etc/sudoers.d");
 
     write_pulse_inventory(&cli, "nosudo");
     lab.on("pi1", "echo nosudo:lab | chpasswd");

@@ -113,9 +113,8 @@ def postgresql() -> psycopg.Connection[tuple[Any, ...]]:
 
 def cassandra(keyspace: str | None = None) -> Any:
     """Returns a session of Cassandra's driver. It reads and writes with QUORUM, so each read has all earlier writes."""
-    from cassandra import ConsistencyLevel
     from cassandra.auth import PlainTextAuthProvider
-    from cassandra.cluster import Cluster
+    from cassandra.cluster import Cluster, ConsistencyLevel
 
     settings = _settings_of("cassandra")
     login = PlainTextAuthProvider("admin", settings["password"])
