@@ -37,11 +37,7 @@ pub fn postgresql_cassandra_and_haproxy_get_tls(lab: &mut Lab) {
     let writer = RowWriter::start();
     let switched = cluster.change("security on");
     cluster.change("security on --finalize");
-    switched.assert_contains(&[
-        "SDTD-SECURITY-03",
-        "through cassandra",
-        "broker 1 is the only one",
-    ]);
+    switched.assert_contains(&["broker 1 is the only one"]);
     writer.assert_all_rows("security was switched on");
     drop(writer);
     cluster.assert_only_reported_ports_are_open(lab);

@@ -60,6 +60,13 @@ impl FirewallPaths {
             .add_to_request(cluster.firewall.is_some(), request);
     }
 
+    /// Returns whom the host's rules allow; `None` if it has no intact settings.
+    pub fn read_settings(&self, facts: &HostFacts) -> Option<Firewall> {
+        serde_json::from_str(&facts.files.get(&self.settings)?.text)
+            .inspect_err(|error| debug!(%error, "the firewall's settings are damaged"))
+            .ok()
+    }
+
     /// Returns the addresses that the firewall admits for a host of the cluster.
     pub fn admitted_addresses<'a>(&self, facts: &'a HostFacts, host: &HostName) -> Vec<&'a str> {
         let text = facts.files.get(&self.hosts).map_or("", |file| &file.text);
@@ -85,11 +92,7 @@ pub(crate) fn deployed_firewall(cluster: &Cluster, facts: &Facts) -> Option<Fire
             return None;
         }
 
-        let firewall: Firewall = serde_json::from_str(&facts.files.get(&paths.settings)?.text)
-            .inspect_err(
-                |error| debug!(host = %name, %error, "the firewall's settings are damaged"),
-            )
-            .ok()?;
+        let firewall = paths.read_settings(facts)?;
         widest.all.extend(firewall.all);
         for (service, networks) in firewall.by_service {
             widest

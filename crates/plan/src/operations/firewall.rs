@@ -42,10 +42,12 @@ pub(crate) fn push_firewall_changes(
     stage: &StageContext<'_>,
     found: &mut FoundOperations,
 ) -> Result<(), PlanError> {
-    if stage.input.options.is_rollback {
+    let cluster = stage.context.cluster;
+    let options = stage.input.options;
+    let is_partial = !options.instances_to_roll_back.is_empty();
+    if options.is_rollback && (is_partial || cluster.firewall.is_none()) {
         return Ok(());
     }
-    let cluster = stage.context.cluster;
     let title = match cluster.firewall {
         Some(_) => "set up the firewall",
         None => "remove the firewall",
@@ -81,7 +83,16 @@ fn firewall_batches(
         };
 
         let paths = FirewallPaths::new(cluster, host);
-        let steps = match &cluster.firewall {
+        // A rollback changes the ports and users that the rules cover, but not whom they allow.
+        let firewall = if stage.input.options.is_rollback {
+            let Some(deployed) = paths.read_settings(facts) else {
+                continue;
+            };
+            Some(deployed)
+        } else {
+            cluster.firewall.clone()
+        };
+        let steps = match &firewall {
             // A leaving host gets no new firewall. An existing one is updated, since it must admit
             // the hosts that take over the data.
             Some(_) if host.leaving && !facts.dirs.contains_key(&paths.helper.folder) => continue,

@@ -235,11 +235,12 @@ pub(crate) fn find_damaged_files(
         let names = NamesPaths::new(context.cluster, &context.cluster.hosts[name]);
         let helpers =
             [firewall.helper, names.helper].map(|helper| [helper.unit_file, helper.script]);
-        for path in helpers
-            .into_iter()
-            .flatten()
-            .chain([firewall.rules, names.settings])
-        {
+        for path in helpers.into_iter().flatten().chain([
+            firewall.rules,
+            firewall.hosts,
+            firewall.settings,
+            names.settings,
+        ]) {
             finder.check(&path, |text| text.is_empty() || has_torn_lines(text));
         }
         for (service, folder) in context.catalog.folders_of(context.cluster.services.keys()) {
