@@ -213,7 +213,7 @@ enum Command {
         /// The reference to print.
         #[arg(value_parser = [
             "inventory", "catalog", "templates", "drills", "errors", "commands",
-            "exit-codes",
+            "exit-codes", "findings",
         ])]
         which: String,
     },

@@ -23,6 +23,8 @@ use super::login_throttle::LoginThrottle;
 
 /// The header that the page's script adds to each POST.
 const SCRIPT_HEADER: &str = "x-sdtd-request";
+/// The minimum length of the password, in characters.
+pub const MIN_PASSWORD_LENGTH: usize = 12;
 
 /// Where a dashboard runs.
 pub enum DashboardPlace {
@@ -104,7 +106,9 @@ impl AccessGuard {
     #[must_use]
     pub fn login_link(&self) -> String {
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        format!("http://{}/#token={token}", self.options.address)
+        // Any other page would make the browser ask for the password before it has seen the token.
+        let page = self.options.password.as_ref().map_or("", |_| "welcome");
+        format!("http://{}/{page}#token={token}", self.options.address)
     }
 
     /// Whether browsers log in by a one-time link: only if the dashboard runs on the operator's

@@ -54,8 +54,8 @@ pub(super) struct ActionChoices {
     topics: Vec<String>,
     groups: Vec<String>,
     hosts: Vec<String>,
-    /// The title of each drill, by its name.
-    drills: indexmap::IndexMap<String, String>,
+    /// The English and the French title of each drill, by its name.
+    drills: indexmap::IndexMap<String, [String; 2]>,
 }
 
 impl ActionChoices {
@@ -101,7 +101,10 @@ impl ActionChoices {
             drills: connection
                 .drills
                 .iter()
-                .map(|drill| (drill.name.clone(), drill.title.clone()))
+                .map(|drill| {
+                    let french = drill.french_title.as_ref().unwrap_or(&drill.title);
+                    (drill.name.clone(), [drill.title.clone(), french.clone()])
+                })
                 .collect(),
         }
     }

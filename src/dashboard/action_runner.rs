@@ -32,6 +32,8 @@ pub(super) struct ActionProgress {
     pub output: String,
     /// The question that waits for an answer.
     pub question: Option<OpenQuestion>,
+    /// Whether the user has answered a question of the action.
+    pub is_answered: bool,
     /// Whether the action was asked to stop.
     pub is_stopping: bool,
     /// The child's exit code once it has exited; -1 if a signal killed it.
@@ -81,6 +83,7 @@ impl ActionProcess {
             pid: self.child.id(),
             output,
             question,
+            is_answered: self.answer_count > 0,
             is_stopping: self.input.is_none(),
             exit,
         }

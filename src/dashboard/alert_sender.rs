@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sdtd_model::unix_time_seconds;
-use sdtd_monitor::{AlertChange, AlertKind, AlertTracker, ClusterSnapshot, OpenAlerts};
+use sdtd_monitor::{AlertChange, ClusterSnapshot, FindingKind, FindingTracker, OpenAlerts};
 
 use crate::report::notification::{AlertNotification, AlertSender, call_heartbeat};
 use crate::report::print_note;
@@ -98,7 +98,7 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
         if sender_state.count_messages() != saved_count {
             saved_count = sender_state.count_messages();
             if let Err(error) = sender_state.save_to(&messages_file) {
-                print_note(&format!("can't write {}: {error}", messages_file.display()));
+                print_note(&format!("{error:#}"));
             }
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -107,7 +107,7 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
 
 /// One dashboard's part in sending alerts.
 struct AlertDuty {
-    tracker: AlertTracker,
+    tracker: FindingTracker,
     sender: AlertSender,
     /// When this dashboard started, in Unix seconds.
     started: u64,
@@ -121,7 +121,7 @@ struct AlertDuty {
 impl AlertDuty {
     fn new(sender: AlertSender) -> Self {
         Self {
-            tracker: AlertTracker::default(),
+            tracker: FindingTracker::default(),
             sender,
             started: unix_time_seconds(),
             paused_until: Instant::now() + INELIGIBLE_PERIOD,
@@ -171,20 +171,13 @@ impl AlertDuty {
         open: &OpenAlerts,
     ) -> Option<AlertChange> {
         let now = unix_time_seconds();
-        self.tracker.add_snapshot(snapshot, now);
-        let has_active_run = snapshot.has_active_run();
-        if has_active_run {
-            self.tracker.forget_alerts_caused_by_runs();
-        }
-
-        let current = self.tracker.current_alerts();
-        let changes = self
-            .sender
-            .list_due_changes(open, current, snapshot, has_active_run);
+        self.tracker.add_snapshot_for_alerts(snapshot, now);
+        let current = self.tracker.current_findings();
+        let changes = open.list_changes(current, snapshot, self.sender.alert_after, now);
         changes.into_iter().find(|AlertChange { alert, is_over }| {
             let is_trend = matches!(
                 alert.kind,
-                AlertKind::DiskFilling | AlertKind::GroupFallsBehind
+                FindingKind::DiskFilling | FindingKind::GroupFallsBehind
             );
             let is_too_early = *is_over
                 && is_trend

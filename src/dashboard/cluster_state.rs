@@ -1,9 +1,9 @@
-//! Turns the collector's snapshots into the state that pages show: alerts with their causes,
-//! charts, and runs.
+//! Turns the collector's snapshots into the state that pages show: findings, charts, and runs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::time::Duration;
 
 use tracing::trace;
 
@@ -12,23 +12,19 @@ use sdtd_drill::DrillSpec;
 use sdtd_driver::messaging::MessageClient;
 use sdtd_model::ChartSpec;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_monitor::{
-    Alert, AlertKind, AlertTracker, ClusterSnapshot, ClusterTimeline, Collector, ExitDiagnosis,
-    diagnose_exit,
-};
+use sdtd_monitor::{ClusterSnapshot, ClusterTimeline, Collector, Finding, FindingTracker};
 use sdtd_plan::{Diagram, Exposure};
 
 use sdtd_run::verify::Prober;
 
-use crate::report::{PastRun, SecretMask, list_logs, summarize_run};
+use crate::report::{PastRun, RunState, list_logs, summarize_run};
 
 use super::peers::PeerDashboards;
 
 /// The number of runs that are listed.
 const MAX_LISTED_RUNS: usize = 50;
-/// The seconds after which a condition that also occurs in normal work is shown, such as a new
-/// topic without a leader.
-const DEBOUNCE_S: u64 = 6;
+/// How long pages wait for the first samples: a frozen instance never responds to its probe.
+pub(super) const FIRST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A dashboard's connections to a cluster, and everything about the cluster that only a run of sdtd
 /// changes.
@@ -66,12 +62,10 @@ pub(super) struct ClusterState {
     /// `None` until the hosts have been queried for the first time.
     pub connection: Option<Arc<ClusterConnection>>,
     pub snapshot: ClusterSnapshot,
-    /// The active alerts, root causes first.
-    pub alerts: Vec<Alert>,
-    /// Why instances are down, by the key of their alert.
-    pub diagnoses: BTreeMap<String, ExitDiagnosis>,
-    /// The subset of `diagnoses` that this dashboard made itself.
-    pub own_diagnoses: BTreeMap<String, ExitDiagnosis>,
+    /// The findings that are shown, the worst first.
+    pub findings: Vec<Finding>,
+    /// The same with those that are too young to be shown, for the metrics.
+    pub all_findings: Vec<Finding>,
     /// The memory that was planned for the instances of each host, in MiB.
     pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The runs from this machine, the newest first.
@@ -87,15 +81,11 @@ impl ClusterState {
     }
 }
 
-/// Builds the states that pages show, and remembers alerts, diagnoses and summaries of runs from
+/// Builds the states that pages show, and remembers findings and summaries of runs from
 /// one to the next.
 #[derive(Default)]
 pub(super) struct StateBuilder {
-    /// Whether diagnoses have lines of logs.
-    pub reads_logs: bool,
-    tracker: AlertTracker,
-    /// The cell of each diagnosis is empty while the host is being queried.
-    diagnoses: BTreeMap<String, Arc<OnceLock<ExitDiagnosis>>>,
+    tracker: FindingTracker,
     /// The summary of each log, with the length of the file that it was read from.
     runs: BTreeMap<PathBuf, (u64, Option<PastRun>)>,
 }
@@ -117,40 +107,20 @@ impl StateBuilder {
         timeline.add_snapshot(&snapshot, now);
         self.tracker.add_snapshot(&snapshot, now);
 
-        // An outage and its effects are shown immediately. Other alerts are debounced.
-        let mut alerts = self.tracker.current_alerts().to_vec();
-        let has_outage = alerts.iter().any(|alert| alert.kind.is_outage());
-        alerts.retain(|alert| {
-            let delay_s = match alert.kind {
-                kind if kind.is_outage() => 0,
-                AlertKind::PartitionsOffline | AlertKind::ReplicasMissing if has_outage => 0,
-                AlertKind::ConnectorRejects => 0,
-                kind @ (AlertKind::GroupFallsBehind | AlertKind::HostOverloaded) => {
-                    kind.definition().delay_s
-                }
-                _ => DEBOUNCE_S,
-            };
-            alert.has_lasted(delay_s, now)
-        });
-
         let runs = self.runs.values().rev().filter_map(|(_, run)| run.clone());
         let runs = runs.collect();
-        let own_diagnoses = self.collect_diagnoses(connection, &alerts);
-        let mut diagnoses = own_diagnoses.clone();
         let mut planned_memory_mb = connection.planned_memory_mb.clone();
         for report in peers.current_reports() {
-            diagnoses.extend(report.diagnoses);
             planned_memory_mb.extend(report.planned_memory_mb);
         }
 
         ClusterState {
             planned_memory_mb,
             runs,
-            diagnoses,
-            own_diagnoses,
             connection: Some(Arc::clone(connection)),
             snapshot,
-            alerts,
+            findings: self.tracker.list_shown_findings(now),
+            all_findings: self.tracker.current_findings().to_vec(),
         }
     }
 
@@ -163,61 +133,15 @@ impl StateBuilder {
             .unwrap_or_default();
         for log in logs.into_iter().rev().take(MAX_LISTED_RUNS) {
             let length = log.metadata().map_or(0, |metadata| metadata.len());
-            let known = previous.remove(&log).filter(|(known, _)| *known == length);
+            let known = previous.remove(&log).filter(|(known, run)| {
+                // A kill leaves the length as it is.
+                *known == length
+                    && run
+                        .as_ref()
+                        .is_none_or(|run| run.state != RunState::Running)
+            });
             let summary = known.unwrap_or_else(|| (length, summarize_run(log.clone())));
             self.runs.insert(log, summary);
         }
     }
-
-    /// Starts to diagnose newly down instances, forgets recovered ones, and returns the results so
-    /// far by alert key.
-    fn collect_diagnoses(
-        &mut self,
-        connection: &ClusterConnection,
-        alerts: &[Alert],
-    ) -> BTreeMap<String, ExitDiagnosis> {
-        let down = alerts
-            .iter()
-            .filter(|alert| alert.kind == AlertKind::InstanceDown);
-        self.diagnoses
-            .retain(|key, _| down.clone().any(|alert| alert.key() == *key));
-        for alert in down {
-            self.diagnoses
-                .entry(alert.key())
-                .or_insert_with(|| start_diagnosis(&connection.prober, &alert.subject));
-        }
-
-        let mut diagnoses = BTreeMap::new();
-        for (key, cell) in &self.diagnoses {
-            let mut diagnosis = cell.get().cloned().unwrap_or_default();
-            diagnosis.log.retain(|_| self.reads_logs);
-            if diagnosis.cause.is_some() || !diagnosis.log.is_empty() {
-                diagnoses.insert(key.clone(), diagnosis);
-            }
-        }
-        diagnoses
-    }
-}
-
-/// Starts a task that diagnoses why an instance is down, and returns the cell for its result, in
-/// which secrets are masked.
-fn start_diagnosis(prober: &Prober, instance: &str) -> Arc<OnceLock<ExitDiagnosis>> {
-    let cell = Arc::new(OnceLock::new());
-    let instance = prober
-        .view
-        .members
-        .iter()
-        .find(|member| member.id.to_string() == instance);
-    if let Some(instance) = instance.cloned() {
-        let prober = prober.clone();
-        let cell = Arc::clone(&cell);
-        tokio::spawn(async move {
-            let mut diagnosis = diagnose_exit(&prober, &instance).await;
-            for line in &mut diagnosis.log {
-                *line = SecretMask::default().mask_text(line);
-            }
-            cell.set(diagnosis)
-        });
-    }
-    cell
 }

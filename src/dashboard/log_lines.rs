@@ -13,10 +13,10 @@ use serde::Deserialize;
 use sdtd_monitor::fetch_log_lines;
 use sdtd_plan::InstanceSelection;
 use sdtd_plan_model::InstanceView;
-use sdtd_run::verify::Prober;
 
 use crate::report::{SecretMask, remove_control_characters};
 
+use super::cluster_state::ClusterConnection;
 use super::page_renderer::render_template;
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
@@ -58,7 +58,7 @@ pub(super) async fn send_log_lines(
         let count = (LINE_BUDGET / instances.len().max(1)).max(5);
         let reads = instances
             .iter()
-            .map(|instance| read_log_values(&connection.prober, instance, &query.contains, count));
+            .map(|instance| read_log_values(&connection, instance, &query.contains, count));
         logs = join_all(reads).await;
     }
 
@@ -74,7 +74,7 @@ pub(super) async fn send_log_lines(
 /// Returns the last `count` lines of an instance's log that contain a string, ignoring case, or
 /// else the error.
 async fn read_log_values(
-    prober: &Prober,
+    connection: &ClusterConnection,
     instance: &InstanceView,
     contains: &str,
     count: usize,
@@ -85,7 +85,11 @@ async fn read_log_values(
         SEARCHED_LINES
     };
     let id = instance.id.to_string();
-    match fetch_log_lines(prober, instance, read_count).await {
+    let host = &instance.id.host;
+    let Some(paths) = connection.collector.state_paths(host) else {
+        return context! { id, error => format!("{host} does not answer") };
+    };
+    match fetch_log_lines(&connection.prober, paths, instance, read_count).await {
         Err(error) => context! { id, error => error.to_string() },
         Ok(lines) => {
             // Masked first, or a search could guess a secret letter by letter.

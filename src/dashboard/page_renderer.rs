@@ -44,14 +44,17 @@ fn create_environment() -> Environment<'static> {
             language_of(state).format_number(number)
         })
     });
-    environment.add_filter("size", |bytes: Option<f64>| {
-        bytes.map_or("?".to_owned(), format_size)
+    environment.add_filter("size", |state: &State, bytes: Option<f64>| {
+        language_of(state).localize_quantity(bytes.map_or("?".to_owned(), format_size))
     });
-    environment.add_filter("memory", |bytes: Option<u64>| {
-        bytes.map_or("?".to_owned(), format_bytes)
+    environment.add_filter("memory", |state: &State, bytes: Option<u64>| {
+        language_of(state).localize_quantity(bytes.map_or("?".to_owned(), format_bytes))
     });
+    environment.add_filter("commands", mark_commands);
 
-    environment.add_filter("duration", format_duration);
+    environment.add_filter("duration", |state: &State, ms: u64| {
+        language_of(state).localize_quantity(format_duration(ms))
+    });
     environment.add_filter("date", |seconds: i64| format_local_time(seconds * 1000));
     environment.add_filter("clock", |seconds: i64| {
         format_local_time(seconds * 1000)
@@ -73,6 +76,18 @@ fn translate_in_template(state: &State, english: &str, values: Kwargs) -> Value 
         values.get::<Value>(name).unwrap_or_default().to_string()
     });
     Value::from_safe_string(html)
+}
+
+/// Returns a text as HTML in which backticks enclose code.
+fn mark_commands(text: &str) -> Value {
+    let parts = text
+        .split('`')
+        .enumerate()
+        .map(|(index, part)| match index % 2 {
+            1 => format!("<code>{}</code>", minijinja::HtmlEscape(part)),
+            _ => minijinja::HtmlEscape(part).to_string(),
+        });
+    Value::from_safe_string(parts.collect())
 }
 
 fn language_of(state: &State) -> PageLanguage {

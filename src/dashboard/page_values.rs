@@ -7,12 +7,13 @@ use minijinja::value::{Serde, Value};
 use tracing::debug;
 
 use sdtd_monitor::{
-    AlertKind, ClusterTimeline, GroupSnapshot, HostSnapshot, InstanceSnapshot, TopicSnapshot,
+    ClusterTimeline, FindingKind, GroupSnapshot, HostSnapshot, InstanceSnapshot, Severity,
+    StateEvidence, TopicSnapshot,
 };
 
 use crate::diagram::{DiagramOverlay, InstanceBadge, to_svg};
 use crate::report::cluster_tables::describe_metric;
-use crate::report::{Output, PlainReporter, SecretMask, Verbosity, read_log, replay};
+use crate::report::{Output, PlainReporter, RunState, SecretMask, Verbosity, read_log, replay};
 
 use super::cluster_state::ClusterState;
 use super::translation::PageLanguage;
@@ -27,63 +28,6 @@ pub(super) struct ChartMark {
     text: String,
     /// The ID of the run; `None` for a transition.
     run: Option<String>,
-}
-
-/// Returns the values for the status banner.
-pub(super) fn status_values(state: &ClusterState) -> Value {
-    let snapshot = &state.snapshot;
-    let alerts = state.alerts.iter().map(|alert| {
-        let definition = alert.kind.definition();
-        context! {
-            sentence => definition.sentence,
-            help => definition.help,
-            diagnosis => Serde(state.diagnoses.get(&alert.key())),
-            subject => alert.subject.clone(),
-            value => alert.value,
-            since => alert.since,
-            // The banner has a translated line about backups.
-            cause => (alert.kind != AlertKind::BackupOverdue)
-                .then(|| SecretMask::default().mask_text(&alert.cause)),
-            is_critical => alert.kind <= AlertKind::PartitionsOffline,
-        }
-    });
-
-    let has_all_statuses = snapshot
-        .instances
-        .iter()
-        .all(|instance| instance.status.is_some());
-    let now = sdtd_model::unix_time_seconds();
-    let backups = snapshot.backup_record(now);
-    context! {
-        backup_age_s => backups.age_s(now),
-        backup_interval_s => backups.interval_s(),
-        is_connected => state.connection.is_some(),
-        is_sampled => state.connection.is_some() && has_all_statuses,
-        has_active_run => snapshot.has_active_run(),
-        alerts => Value::from_iter(alerts),
-        unsampled_hosts => list_unsampled_hosts(state).join(", "),
-        hosts => snapshot.hosts.len(),
-        instances => snapshot.instances.len(),
-        partitions => snapshot.all_partitions().count(),
-    }
-}
-
-/// Lists the hosts that the diagram has and the snapshot lacks, since no dashboard runs on them to
-/// sample them.
-fn list_unsampled_hosts(state: &ClusterState) -> Vec<&str> {
-    let hosts = state
-        .connection
-        .iter()
-        .flat_map(|connection| &connection.diagram.hosts);
-    let mut names: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
-    names.retain(|name| {
-        state
-            .snapshot
-            .hosts
-            .iter()
-            .all(|host| host.name.as_str() != *name)
-    });
-    names
 }
 
 /// Lists the runs and the instances' changes of state as chart marks, the newest first; the changes
@@ -109,9 +53,15 @@ pub(super) fn list_marks(
     marks.extend(state.runs.iter().map(|run| ChartMark {
         time: run.time,
         kind: "run".to_owned(),
-        text: match run.exit {
-            Some(_) => format!("sdtd {}: {}", run.command, run.result),
-            None => format!("sdtd {}", run.command),
+        text: match (run.state, run.result.as_str()) {
+            (RunState::Done, result) if !result.is_empty() => {
+                format!("sdtd {}: {result}", run.command)
+            }
+            (state, _) => format!(
+                "sdtd {}: {}",
+                run.command,
+                language.translate_text(state.as_str())
+            ),
         },
         run: Some(run.run.clone()),
     }));
@@ -143,8 +93,11 @@ pub(super) fn host_values(state: &ClusterState, language: PageLanguage) -> Value
 }
 
 fn is_host_down(state: &ClusterState, host: &HostSnapshot) -> bool {
-    let mut alerts = state.alerts.iter();
-    alerts.any(|alert| alert.kind == AlertKind::HostDown && alert.subject == host.name.as_str())
+    has_finding(state, FindingKind::HostDown, host.name.as_str())
+}
+
+fn has_finding(state: &ClusterState, kind: FindingKind, subject: &str) -> bool {
+    (state.findings.iter()).any(|finding| finding.kind == kind && finding.subject == subject)
 }
 
 pub(super) fn instance_values(
@@ -162,6 +115,7 @@ pub(super) fn instance_values(
         name => format!("{}.{}{}", id.service, id.role, id.name_suffix()),
         badge => badge.text,
         is_faulty => badge.is_faulty,
+        is_unchecked => is_unchecked(state, instance),
         version => status.and_then(|status| status.version.clone()),
         health => status.map(|status| SecretMask::default().mask_text(&status.health)),
         process => Serde(instance.process),
@@ -175,27 +129,54 @@ fn instance_badge(
     language: PageLanguage,
 ) -> InstanceBadge {
     let subjects = [instance.id.host.to_string(), instance.id.to_string()];
-    let outage = state
-        .alerts
+    let mut faults = state
+        .findings
         .iter()
-        .find(|alert| alert.kind.is_outage() && subjects.contains(&alert.subject));
+        .filter(|finding| finding.severity == Severity::Fault);
+    let cluster = state
+        .snapshot
+        .view
+        .as_ref()
+        .map(|view| view.cluster.as_str());
+    let fault = faults.find(|finding| {
+        let is_about_cluster =
+            finding.kind == FindingKind::NotDeployed && Some(&*finding.subject) == cluster;
+        is_about_cluster
+            || finding.subject == subjects[1]
+            || finding.is_outage() && finding.subject == subjects[0]
+    });
     let role = instance
         .status
         .as_ref()
         .and_then(|status| status.known_role());
-    let text = match outage.map(|alert| alert.kind) {
-        Some(AlertKind::HostDown) => language.translate_text("unreachable"),
-        Some(AlertKind::HostRefuses) => "?",
-        Some(AlertKind::InstanceDown) => language.translate_text("down"),
-        Some(AlertKind::InstanceFrozen) => language.translate_text("frozen"),
+    let text = match fault.map(|finding| finding.kind) {
+        Some(FindingKind::NotDeployed) => language.translate_text("not deployed"),
+        Some(FindingKind::HostDown) => language.translate_text("unreachable"),
+        Some(FindingKind::HostRefuses) => "?",
+        Some(FindingKind::InstanceDown | FindingKind::InstanceCrashing) => {
+            language.translate_text("down")
+        }
+        Some(FindingKind::InstanceFrozen) => language.translate_text("frozen"),
         Some(_) => language.translate_text("unhealthy"),
         None if instance.process.is_none() => "?",
+        None if is_unchecked(state, instance) => {
+            role.unwrap_or(language.translate_text("not checked"))
+        }
         None => role.unwrap_or(language.translate_text("running")),
     };
     InstanceBadge {
         text: text.to_owned(),
-        is_faulty: outage.is_some(),
+        is_faulty: fault.is_some(),
     }
+}
+
+/// Whether a probe of an instance is late, or out of this dashboard's reach.
+fn is_unchecked(state: &ClusterState, instance: &InstanceSnapshot) -> bool {
+    let is_out_of_reach = match &state.snapshot.state {
+        StateEvidence::OutOfReach(roles) => roles.iter().any(|role| role.includes(&instance.id)),
+        _ => false,
+    };
+    is_out_of_reach || instance.status.is_none()
 }
 
 /// Draws the diagram as SVG with each instance's state and each service's first rate; empty before
@@ -273,7 +254,7 @@ pub(super) fn broker_host_values(state: &ClusterState) -> Value {
 pub(super) fn connector_values(state: &ClusterState) -> Value {
     Value::from_iter(state.snapshot.connectors().into_iter().map(|connector| {
         context! {
-            is_faulty => !connector.state.is_working(),
+            is_faulty => [FindingKind::ConnectorDown, FindingKind::ConnectorRejects].iter().any(|kind| has_finding(state, *kind, &connector.name)),
             detail => SecretMask::default().mask_text(&connector.detail),
             ..Value::from(Serde(connector))
         }
@@ -283,7 +264,7 @@ pub(super) fn connector_values(state: &ClusterState) -> Value {
 pub(super) fn job_values(state: &ClusterState) -> Value {
     Value::from_iter(state.snapshot.jobs().into_iter().map(|job| {
         context! {
-            is_faulty => job.is_faulty(),
+            is_faulty => has_finding(state, FindingKind::JobDown, &job.name),
             detail => SecretMask::default().mask_text(job.description()),
             ..Value::from(Serde(job))
         }

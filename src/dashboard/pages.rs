@@ -18,12 +18,13 @@ use sdtd_traffic::parse_duration;
 
 use super::access::{Permission, find_cookie};
 use super::action_form::ActionChoices;
+use super::banner::status_values;
 use super::cluster_state::ClusterState;
 use super::message_search::split_conditions;
 use super::page_renderer::render_template;
 use super::page_values::{
     broker_host_values, connector_values, draw_live_diagram, group_values, host_values,
-    instance_values, job_values, list_marks, run_values, status_values, topic_values,
+    instance_values, job_values, list_marks, run_values, topic_values,
 };
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
@@ -126,7 +127,7 @@ impl PageRequest {
             shows_messages => guard.allows_permission(Permission::Messages),
             shows_logs => guard.allows_permission(Permission::Logs),
             delivery_failure => self.dashboard.find_delivery_failure(&state),
-            status => status_values(&state),
+            status => status_values(&state, language),
             has_silent_source => !state.snapshot.missing.is_empty(),
             ..self.page_specific_values(&state, language)
         };

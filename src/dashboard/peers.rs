@@ -20,8 +20,7 @@ use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan_model::InstanceView;
 
 use sdtd_monitor::{
-    ExitDiagnosis, HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState,
-    ProcessUsage,
+    HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState, ProcessUsage, Silence,
 };
 use sdtd_run::verify::{HttpRequest, Prober};
 
@@ -46,8 +45,6 @@ pub(super) struct PeerReport {
     /// Each instance's metrics that are exported to Prometheus by name; `None` unless they
     /// were requested.
     pub exported: Option<BTreeMap<InstanceId, IndexMap<String, f64>>>,
-    /// Why instances are down, by the key of their alert.
-    pub diagnoses: BTreeMap<String, ExitDiagnosis>,
     /// The memory that was planned for the host's instances, in MiB.
     pub planned_memory_mb: BTreeMap<HostName, u64>,
     pub sender_state: SenderState,
@@ -175,7 +172,7 @@ impl PeerDashboard {
                     source,
                     cause,
                     silent_for_s: None,
-                    is_refusal: false,
+                    silence: Silence::Outage,
                 })
                 .collect(),
         }

@@ -74,6 +74,11 @@ fn build_route_table() -> Vec<RouteEntry> {
             Permission::Anonymous,
             get(async || send_asset("image/svg+xml", &["icon.svg"])),
         ),
+        (
+            "/welcome",
+            Permission::Anonymous,
+            get(async |headers: HeaderMap| render_login_page(&headers)),
+        ),
         ("/login", Permission::Anonymous, post(log_in)),
         ("/ready", Permission::Anonymous, get(send_readiness)),
         (REPORT_PATH, Permission::Peer, get(send_peer_report)),
@@ -203,23 +208,15 @@ async fn guard_request(
     })
 }
 
-/// Builds the response to a rejected request. A 401 gets the login page, or a challenge for basic
-/// authentication.
+/// Builds the response to a rejected request. A 401 gets a challenge for basic authentication if
+/// there is a password, else the login page.
 fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefusal) -> Response {
     let (status, _) = refusal;
     if status != StatusCode::UNAUTHORIZED {
         return refusal.into_response();
     }
-    if dashboard.guard.uses_login_link() {
-        return (
-            status,
-            Html(render_template(
-                "login.html",
-                PageLanguage::of_request(headers),
-                context! {},
-            )),
-        )
-            .into_response();
+    if dashboard.guard.options.password.is_none() {
+        return (status, render_login_page(headers)).into_response();
     }
     (
         status,
@@ -229,6 +226,14 @@ fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefus
         )],
     )
         .into_response()
+}
+
+fn render_login_page(headers: &HeaderMap) -> Html<String> {
+    Html(render_template(
+        "login.html",
+        PageLanguage::of_request(headers),
+        context! {},
+    ))
 }
 
 async fn compress_response(response: Response) -> io::Result<Response> {
@@ -268,7 +273,15 @@ async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
         header::CONTENT_TYPE,
         "text/plain; version=0.0.4; charset=utf-8",
     )];
-    (content_type, format_metrics(&state.snapshot)).into_response()
+    (
+        content_type,
+        format_metrics(
+            &state.snapshot,
+            &state.all_findings,
+            sdtd_model::unix_time_seconds(),
+        ),
+    )
+        .into_response()
 }
 
 /// Responds with 200 once the dashboard shows the cluster, and with 503 before; for probes and the
@@ -309,7 +322,6 @@ async fn send_peer_report(
         .map(|instance| (instance.id.clone(), instance.exported.clone()));
     let report = PeerReport {
         exported: query.exported.then(|| exported.collect()),
-        diagnoses: state.own_diagnoses.clone(),
         planned_memory_mb: connection.planned_memory_mb.clone(),
         sender_state: dashboard.sender_state.borrow().clone(),
         samples,

@@ -5,9 +5,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_monitor::{Alert, AlertChange, OpenAlerts};
-
-use crate::report::notification::{load_alert_memory, save_alert_memory};
+use sdtd_backup::{read_json_or_default, write_json_atomically};
+use sdtd_monitor::{AlertChange, Finding, OpenAlerts};
 
 /// A dashboard's alert delivery state, as it reports it to its peers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -27,21 +26,21 @@ struct LastMessage {
     /// How many messages about the alert were sent. In a merge, the higher count wins.
     count: u64,
     /// The firing alert; `None` if the last message resolved it.
-    open: Option<Alert>,
+    open: Option<Finding>,
 }
 
 impl SenderState {
     /// Loads the record of sent alerts. It is empty if the file is missing or damaged.
     pub fn load_from(path: &Path) -> Self {
         Self {
-            messages: load_alert_memory(path),
+            messages: read_json_or_default(path),
             ..Self::default()
         }
     }
 
     /// Writes the record of sent alerts to a file as JSON, replacing it atomically.
-    pub fn save_to(&self, path: &Path) -> std::io::Result<()> {
-        save_alert_memory(path, &self.messages)
+    pub fn save_to(&self, path: &Path) -> anyhow::Result<()> {
+        write_json_atomically(path, &self.messages)
     }
 
     /// Returns how many alert messages all dashboards have sent, as far as this one knows.
@@ -80,14 +79,14 @@ impl SenderState {
 
 #[cfg(test)]
 mod tests {
-    use sdtd_monitor::AlertKind;
+    use sdtd_monitor::FindingKind;
 
     use super::*;
 
     #[test]
     fn sent_alerts_converge_after_a_network_partition() {
         let change = |host, is_over| AlertChange {
-            alert: Alert::new(AlertKind::HostDown, host),
+            alert: Finding::new(FindingKind::HostDown, host),
             is_over,
         };
         let mut left = SenderState::default();

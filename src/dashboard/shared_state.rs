@@ -8,15 +8,15 @@ use tokio::sync::{Notify, Semaphore, watch};
 
 use sdtd_drill::SelfInvocation;
 use sdtd_driver::messaging::MessageClient;
-use sdtd_monitor::{Alert, ClusterTimeline};
+use sdtd_monitor::{ClusterTimeline, Finding};
 
-use super::access::{AccessGuard, Permission};
+use super::access::AccessGuard;
 use super::action_runner::ActionRunner;
 use super::chart_feeds::ChartFeeds;
 use super::cluster_state::{ClusterConnection, ClusterState, StateBuilder};
 use super::sender_state::SenderState;
 
-/// How often a snapshot is taken. Pages get every second one, and any in which the alerts have
+/// How often a snapshot is taken. Pages get every second one, and any in which the findings have
 /// changed.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of concurrent message searches; each buffers one fetch response per broker.
@@ -69,8 +69,8 @@ impl Dashboard {
     }
 
     /// Makes pages show the cluster through this connection, and closes the previous one.
-    pub fn replace_connection(&self, connection: ClusterConnection) {
-        self.connection.send_replace(Some(Arc::new(connection)));
+    pub(super) fn replace_connection(&self, connection: Arc<ClusterConnection>) {
+        self.connection.send_replace(Some(connection));
     }
 
     /// Waits until a new connection is needed: a run of sdtd has ended, or a host that was absent
@@ -79,19 +79,19 @@ impl Dashboard {
         self.outdated.notified().await;
     }
 
-    /// Whether an action that was started from the page has not ended yet.
+    /// Whether an action from the page was confirmed, and has not ended yet.
     #[must_use]
-    pub fn has_running_action(&self) -> bool {
-        self.actions
-            .current_progress()
-            .is_some_and(|progress| progress.exit.is_none())
+    pub fn has_confirmed_action(&self) -> bool {
+        let progress = self.actions.current_progress();
+        progress.is_some_and(|action| {
+            action.exit.is_none() && action.is_answered && action.question.is_none()
+        })
     }
 
     /// Takes two snapshots a second for ever, updates the open pages, and signals when a new
     /// connection is needed.
     pub(crate) async fn refresh_forever(self: Arc<Self>) {
         let mut builder = StateBuilder::default();
-        builder.reads_logs = self.guard.allows_permission(Permission::Logs);
         let mut timer = tokio::time::interval(SNAPSHOT_INTERVAL);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
 
@@ -125,14 +125,14 @@ impl Dashboard {
                 self.outdated.notify_one();
             }
 
-            let are_alerts_same = previous
-                .alerts
+            let are_findings_same = previous
+                .findings
                 .iter()
-                .map(Alert::key)
-                .eq(state.alerts.iter().map(Alert::key));
+                .map(Finding::key)
+                .eq(state.findings.iter().map(Finding::key));
             self.state.send_if_modified(|current| {
                 *current = Arc::new(state);
-                is_due || !are_alerts_same
+                is_due || !are_findings_same
             });
         }
     }

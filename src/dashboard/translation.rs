@@ -8,6 +8,7 @@ use axum::http::header::ACCEPT_LANGUAGE;
 use minijinja::HtmlEscape;
 
 use sdtd_model::text_for_people::group_digits;
+use sdtd_monitor::Text;
 
 use super::access::find_cookie;
 use super::assets::read_web_file;
@@ -60,6 +61,30 @@ impl PageLanguage {
         french.map_or(english, String::as_str)
     }
 
+    /// Returns a text of a finding in this language.
+    pub fn choose(self, text: Text) -> &'static str {
+        match self {
+            Self::English => text.english,
+            Self::French => text.french,
+        }
+    }
+
+    /// Returns what stands between groups of digits.
+    pub fn digit_separator(self) -> &'static str {
+        match self {
+            Self::English => ",",
+            Self::French => "\u{202f}",
+        }
+    }
+
+    /// Writes an English quantity such as `1.5 MB` in this language.
+    pub fn localize_quantity(self, english: String) -> String {
+        match self {
+            Self::English => english,
+            Self::French => english.replace('.', ",").replace('B', "o"),
+        }
+    }
+
     /// Translates a text to HTML: backticks become code, and each `{name}` its value, escaped.
     pub fn translate_to_html(self, english: &str, value_of: impl Fn(&str) -> String) -> String {
         let mut html = String::new();
@@ -83,14 +108,10 @@ impl PageLanguage {
     /// Formats a number with grouped digits, and with one decimal if it is below 10 and has a
     /// fraction.
     pub fn format_number(self, number: f64) -> String {
-        let (separator, point) = match self {
-            Self::English => (",", "."),
-            Self::French => ("\u{202f}", ","),
-        };
         if number < 10.0 && number.fract() != 0.0 {
-            format!("{number:.1}").replace('.', point)
+            self.localize_quantity(format!("{number:.1}"))
         } else {
-            group_digits(number.round() as u64, separator)
+            group_digits(number.round() as u64, self.digit_separator())
         }
     }
 }
@@ -101,7 +122,9 @@ mod tests {
 
     use regex_lite::Regex;
 
-    use sdtd_monitor::{AlertKind, EXIT_CAUSES, TransitionKind};
+    use sdtd_monitor::{EXIT_CAUSES, TransitionKind};
+
+    use crate::report::RunState;
 
     use super::super::assets::WEB_FILES;
     use super::*;
@@ -114,9 +137,7 @@ mod tests {
         sources.push(include_str!("page_values.rs"));
         let calls = sources.iter().flat_map(|source| call.captures_iter(source));
         let mut texts: BTreeSet<&str> = calls.map(|call| call.get(1).unwrap().as_str()).collect();
-        for definition in AlertKind::ALL.map(AlertKind::definition) {
-            texts.extend([definition.sentence, definition.help]);
-        }
+        texts.extend(RunState::ALL.map(RunState::as_str));
         texts.extend(TransitionKind::ALL.map(TransitionKind::sentence));
         texts.extend(EXIT_CAUSES.map(|(_, sentence)| sentence));
         let translated = FRENCH.keys().map(String::as_str).collect();

@@ -1,9 +1,6 @@
 //! Tables of the collector's snapshots, for `sdtd groups`, `top` and `bench`. An unknown value is
 //! shown as `?`.
 
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
-use sdtd_model::format::shell::quote_if_needed;
 use sdtd_monitor::{
     ClusterSnapshot, GroupSnapshot, HostSnapshot, HostUsage, InstanceSnapshot, ProcessState,
     TopicSnapshot,
@@ -383,35 +380,6 @@ pub fn format_group_details(group: &GroupSnapshot) -> String {
         );
     }
     format!("{text}\n{}", build_group_partitions_table(group).to_text())
-}
-
-/// Returns a note for each topic in which a group's offset is beyond the end of partitions.
-#[must_use]
-pub fn beyond_end_notes(group: &GroupSnapshot) -> Vec<Problem> {
-    let name = remove_control_characters(&group.name);
-    let partitions = group
-        .partitions
-        .iter()
-        .filter(|partition| partition.is_beyond_end);
-    let ids: Vec<_> = partitions.map(|partition| &partition.id).collect();
-
-    let mut notes = Vec::new();
-    for of_topic in ids.chunk_by(|a, b| a.topic == b.topic) {
-        let topic = &of_topic[0].topic;
-        let indexes: Vec<_> = of_topic.iter().map(|id| id.partition.to_string()).collect();
-        let indexes = indexes.join(",");
-        let cause = format!(
-            "group {name} is beyond the end of {topic} (partition {indexes}): messages that it has \
-             read are lost, and it may skip the new ones that get their offsets"
-        );
-        let help = format!(
-            "stop its members, and run `sdtd groups reset {} --topic {topic} --partition {indexes} \
-             --to TIME` with a time just before the loss, such as \"10 minutes ago\"",
-            quote_if_needed(&name)
-        );
-        notes.push(Problem::new(ErrorCode::GroupBeyondEnd, cause).with_help(help));
-    }
-    notes
 }
 
 /// Formats the old and new offsets of a reset as a table, with the sums of messages read again and

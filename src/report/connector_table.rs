@@ -6,8 +6,9 @@ use std::io;
 use serde::Serialize;
 
 use sdtd_inventory::Cluster;
-use sdtd_model::id::{ConnectorName, HostName};
-use sdtd_plan_model::{ConnectorState, ConnectorsByService};
+use sdtd_model::id::HostName;
+use sdtd_monitor::{Finding, FindingKind};
+use sdtd_plan_model::ConnectorsByService;
 
 use super::{Output, remove_control_characters};
 
@@ -18,41 +19,40 @@ pub struct ConnectorRow {
     /// The name of a `ConnectorState`; `absent` before its deploy, `stalled` if it gets no
     /// messages, and `unknown` if no worker responds.
     state: &'static str,
-    /// Whether the connector's state is `Running`.
-    pub healthy: bool,
-    /// Whether the connector passes some messages on, but rejects others.
-    #[serde(skip)]
-    pub is_rejecting: bool,
+    /// Whether there is no finding about the connector.
+    healthy: bool,
     tasks: usize,
     working_tasks: usize,
     hosts: BTreeSet<HostName>,
     detail: String,
 }
 
-impl ConnectorRow {
-    /// Marks the connector with this name as stalled, unless its workers report a failure.
-    pub fn mark_stalled(&mut self, name: &ConnectorName, cause: &str) {
-        if self.connector == name.as_str() && (self.healthy || self.is_rejecting) {
-            (self.state, self.healthy, self.is_rejecting) = ("stalled", false, false);
-            cause.clone_into(&mut self.detail);
-        }
-    }
-}
-
 /// Returns the rows of all deployed connectors, and of those that only the inventory has.
 #[must_use]
-pub fn connector_rows(cluster: &Cluster, deployed: &ConnectorsByService) -> Vec<ConnectorRow> {
+pub fn connector_rows(
+    cluster: &Cluster,
+    deployed: &ConnectorsByService,
+    findings: &[Finding],
+) -> Vec<ConnectorRow> {
     let mut rows = Vec::new();
     for connector in deployed.values().flatten().flatten() {
+        let finding = findings.iter().find(|finding| {
+            let kinds = [FindingKind::ConnectorDown, FindingKind::ConnectorRejects];
+            kinds.contains(&finding.kind) && finding.subject == connector.name
+        });
+        let stall = finding.filter(|found| {
+            found.kind == FindingKind::ConnectorDown && connector.state.is_working()
+        });
         rows.push(ConnectorRow {
             connector: connector.name.clone(),
-            state: connector.state.as_str(),
-            healthy: connector.state == ConnectorState::Running,
-            is_rejecting: connector.state == ConnectorState::Rejecting,
+            state: stall.map_or(connector.state.as_str(), |_| "stalled"),
+            healthy: finding.is_none(),
             tasks: connector.tasks,
             working_tasks: connector.working_tasks,
             hosts: connector.hosts.clone(),
-            detail: connector.detail.clone(),
+            detail: stall
+                .map_or(&connector.detail, |found| &found.cause)
+                .clone(),
         });
     }
 
@@ -78,7 +78,7 @@ pub fn connector_rows(cluster: &Cluster, deployed: &ConnectorsByService) -> Vec<
     rows
 }
 
-/// Writes the table of connectors, and below it the cause or the note of each that has one.
+/// Writes the table of connectors, and below it the notes of the healthy ones. The others have findings.
 ///
 /// # Errors
 /// The I/O error if the output can't be written.
@@ -98,7 +98,10 @@ pub fn write_connector_table(out: &mut Output, rows: &[ConnectorRow]) -> io::Res
     let headers = ["Connector", "State", "Tasks", "Hosts"];
     out.write_table(&headers, &cells.collect::<Vec<_>>())?;
 
-    for row in rows.iter().filter(|row| !row.detail.is_empty()) {
+    for row in rows
+        .iter()
+        .filter(|row| row.healthy && !row.detail.is_empty())
+    {
         let line = format!("{}: {}", row.connector, row.detail);
         out.write_wrapped(&remove_control_characters(&line))?;
     }

@@ -1,26 +1,22 @@
 //! Sends alerts to a webhook or a command, for `sdtd watch` and for the dashboards on the hosts.
 //!
 //! 1. An alert is sent once when it fires, and once when it is resolved. Secrets are masked.
-//! 2. While a run of sdtd is active, alerts that a run can cause are held back.
-//! 3. A message that reached no channel stays due, so it is sent again.
-//! 4. A heartbeat says "you will hear of any alert". So the senders withhold it while an alert has
+//! 2. A message that reached no channel stays due, so it is sent again.
+//! 3. A heartbeat says "you will hear of any alert". So the senders withhold it while an alert has
 //!    reached nobody.
 
-use std::io;
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
 use tracing::debug;
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
-use sdtd_monitor::{Alert, AlertChange, ClusterSnapshot, OpenAlerts};
+use sdtd_monitor::AlertChange;
 
 use super::secret_mask::{SecretMask, hide_secrets};
 use super::style::remove_control_characters;
@@ -112,7 +108,7 @@ pub(crate) struct AlertDelivery {
     pub result: Result<(), Problem>,
 }
 
-/// Decides which alerts are due, and sends them to an optional webhook and an optional command.
+/// Sends alerts to an optional webhook and an optional command.
 pub struct AlertSender {
     /// The URL to which each alert is posted as JSON.
     pub webhook: Option<reqwest::Url>,
@@ -123,19 +119,6 @@ pub struct AlertSender {
 }
 
 impl AlertSender {
-    /// Lists the notifications that are due: `current` alerts that fire, `open` ones that resolved.
-    pub(crate) fn list_due_changes(
-        &self,
-        open: &OpenAlerts,
-        current: &[Alert],
-        snapshot: &ClusterSnapshot,
-        has_active_run: bool,
-    ) -> Vec<AlertChange> {
-        let mut changes = open.list_changes(current, snapshot, self.alert_after);
-        changes.retain(|change| !(has_active_run && change.alert.kind.is_expected_during_runs()));
-        changes
-    }
-
     /// Whether alerts go anywhere but to the output.
     pub(crate) fn has_channel(&self) -> bool {
         self.webhook.is_some() || self.command.is_some()
@@ -225,26 +208,6 @@ pub(crate) fn parse_secret_url(name: &str, text: &str) -> Result<Option<reqwest:
                 .with_help("write the whole address, beginning with `https://`"))
         }
     }
-}
-
-/// Loads the record of sent alerts from a JSON file.
-///
-/// It starts afresh if the file is missing or damaged, which at worst repeats an alert.
-pub(crate) fn load_alert_memory<T: DeserializeOwned + Default>(path: &Path) -> T {
-    std::fs::read(path)
-        .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
-        .inspect_err(|error| debug!(?path, %error, "could not read which alerts were sent"))
-        .unwrap_or_default()
-}
-
-/// Writes the record of sent alerts to a JSON file atomically.
-pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Result<()> {
-    let folder = path.parent().unwrap_or(path);
-    std::fs::create_dir_all(folder)?;
-    let file = tempfile::NamedTempFile::new_in(folder)?;
-    serde_json::to_writer(&file, memory)?;
-    file.persist(path)?;
-    Ok(())
 }
 
 /// Creates an HTTP client that follows no redirects.

@@ -1,8 +1,8 @@
 //! A run's log: its events as JSON lines, on disk while it runs, so that `kill -9` loses at most
-//! one line.
+//! one line. The run holds a lock on the file, which tells a running run from a killed one.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -86,6 +86,10 @@ impl RunLog {
         let mut options = OpenOptions::new();
         let opened = options.create(true).append(true).mode(0o600).open(&path);
         let file = opened.map_err(|error| error_with_path(&path, &error))?;
+        // Without locks, the run only seems killed until it ends.
+        if let Err(error) = file.lock() {
+            tracing::debug!(%error, "could not lock the run's log");
+        }
         self.file = Some((path, file));
         Ok(())
     }
@@ -177,6 +181,12 @@ pub fn read_log(path: &Path) -> Result<Vec<Event>, RunLogError> {
         }
     }
     Ok(events)
+}
+
+/// Whether a run still writes to this log.
+pub(super) fn is_being_written(path: &Path) -> bool {
+    File::open(path)
+        .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Lists the logs of runs, `<state>/runs/*.jsonl`, oldest first; none if the folder does not exist.

@@ -8,8 +8,8 @@ use crossterm::{cursor, event, execute, queue, style};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::debug;
 
-use sdtd_model::StopSignal;
-use sdtd_monitor::Collector;
+use sdtd_model::{StopSignal, unix_time_seconds};
+use sdtd_monitor::{Collector, FindingTracker};
 
 use super::output::standard_output;
 use super::top_view::TopView;
@@ -81,6 +81,7 @@ pub(crate) async fn show_until_quit(
     let mut timer = tokio::time::interval(Duration::from_secs(1));
     let mut view = TopView::default();
     let mut snapshot = collector.snapshot();
+    let mut tracker = FindingTracker::default();
     while !stop.is_requested() {
         tokio::select! {
             _ = timer.tick() => snapshot = collector.snapshot(),
@@ -93,9 +94,12 @@ pub(crate) async fn show_until_quit(
             }
         }
 
+        let now = unix_time_seconds();
+        tracker.add_snapshot(&snapshot, now);
+        let findings = tracker.list_shown_findings(now);
         let (width, height) = terminal::size()?;
         screen.draw(
-            &view.render_screen(cluster, &snapshot, height.into()),
+            &view.render_screen(cluster, &snapshot, &findings, height.into()),
             width.into(),
         )?;
     }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use owo_colors::Style;
 
-use sdtd_monitor::{ClusterSnapshot, ProcessState};
+use sdtd_monitor::{ClusterSnapshot, Finding, ProcessState, Severity};
 
 use super::cluster_tables::{self, TextTable};
 use super::style::{StatusMark, faint, pad_right, paint, remove_control_characters, strong};
@@ -25,8 +25,8 @@ const KEY_BINDINGS: [[&str; 2]; 9] = [
     ["?", "show this help"],
     ["q, :q, Ctrl-C", "quit; no key changes the cluster"],
 ];
-/// The maximum number of lines about unresponsive hosts and brokers.
-const MAX_MISSING_LINES: usize = 3;
+/// The maximum number of lines with findings.
+const MAX_FINDING_LINES: usize = 3;
 
 /// One of the four lists of `sdtd top`: hosts, instances, topics or groups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -245,9 +245,10 @@ impl TopView {
         &mut self,
         cluster: &str,
         snapshot: &ClusterSnapshot,
+        findings: &[Finding],
         height: usize,
     ) -> Vec<String> {
-        let mut lines = format_health_lines(cluster, snapshot, MAX_MISSING_LINES);
+        let mut lines = format_health_lines(cluster, snapshot, findings, MAX_FINDING_LINES);
         lines.extend([String::new(), self.format_tab_line(), String::new()]);
 
         let mut table = self.build_filtered_table(snapshot);
@@ -336,12 +337,21 @@ fn highlight(text: &str) -> String {
     paint(text, Style::new().cyan().bold())
 }
 
-/// Returns a line that counts healthy hosts, instances and partitions, and one for each of up to
-/// `max_missing` unresponsive sources.
+fn mark_of(severity: Severity) -> StatusMark {
+    match severity {
+        Severity::Fault => StatusMark::Failed,
+        Severity::Warning | Severity::Notice => StatusMark::Warning,
+        Severity::Unknown => StatusMark::Waiting,
+    }
+}
+
+/// Returns a line that counts hosts, instances and partitions, with the mark of the worst finding,
+/// and a line for each of up to `max_findings` findings.
 fn format_health_lines(
     cluster: &str,
     snapshot: &ClusterSnapshot,
-    max_missing: usize,
+    findings: &[Finding],
+    max_findings: usize,
 ) -> Vec<String> {
     let partitions = snapshot.topics.iter().flat_map(|topic| &topic.partitions);
     let processes = snapshot
@@ -381,12 +391,10 @@ fn format_health_lines(
         ),
     ];
 
-    let is_healthy = snapshot.missing.is_empty() && counts.iter().all(|(good, all, _)| good == all);
-    let mark = if is_healthy {
-        StatusMark::Done
-    } else {
-        StatusMark::Failed
-    };
+    let worst = findings
+        .first()
+        .filter(|worst| worst.severity != Severity::Notice);
+    let mark = worst.map_or(StatusMark::Done, |worst| mark_of(worst.severity));
     let parts: Vec<String> = counts
         .iter()
         .filter(|(_, all, _)| *all > 0)
@@ -399,18 +407,17 @@ fn format_health_lines(
         parts.join(", ")
     )];
 
-    for missing in snapshot.missing.iter().take(max_missing) {
-        lines.push(format!(
-            "{} {}",
-            StatusMark::Warning.colored(),
-            remove_control_characters(&missing.to_string())
-        ));
+    for finding in findings.iter().take(max_findings) {
+        let text = match finding.cause.as_str() {
+            "" => finding.sentence(),
+            cause => format!("{}: {cause}", finding.sentence()),
+        };
+        let mark = mark_of(finding.severity).colored();
+        lines.push(format!("{mark} {}", remove_control_characters(&text)));
     }
-    if snapshot.missing.len() > max_missing {
-        lines.push(format!(
-            "  and {} more; `sdtd top --once` lists all",
-            snapshot.missing.len() - max_missing
-        ));
+    if findings.len() > max_findings {
+        let more = findings.len() - max_findings;
+        lines.push(format!("  and {more} more; `sdtd status` lists all"));
     }
     lines
 }
@@ -418,11 +425,11 @@ fn format_health_lines(
 /// Formats the cluster's health and the lists of all four tabs below each other, for
 /// `sdtd top --once`.
 #[must_use]
-pub fn format_all_views(cluster: &str, snapshot: &ClusterSnapshot) -> String {
+pub fn format_all_views(cluster: &str, snapshot: &ClusterSnapshot, findings: &[Finding]) -> String {
     let tables = TopTab::ALL.map(|tab| tab.build_list_table(snapshot).to_text());
     format!(
         "{}\n\n{}",
-        format_health_lines(cluster, snapshot, usize::MAX).join("\n"),
+        format_health_lines(cluster, snapshot, findings, usize::MAX).join("\n"),
         tables.join("\n\n")
     )
 }
@@ -441,6 +448,7 @@ mod tests {
             messages: None,
             messages_per_s: None,
             disk_bytes: None,
+            min_in_sync: None,
             partitions: Vec::new(),
         });
         let snapshot = ClusterSnapshot {
@@ -455,7 +463,7 @@ mod tests {
                 other => KeyCode::Char(other),
             };
             view.handle_key(code.into(), &snapshot).continue_value()?;
-            lines = view.render_screen("lab", &snapshot, height);
+            lines = view.render_screen("lab", &snapshot, &[], height);
             assert_eq!(lines.len(), height);
         }
         Some(lines.join("\n"))

@@ -1,5 +1,8 @@
 //! Hardware faults of a board, faked by sysfs and procfs files below the root of a local host.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+
 use crate::support::cli::{Cli, CommandOutput};
 
 const DESCRIPTOR: &str = r#"title: A service that sleeps
@@ -51,6 +54,14 @@ impl Cluster {
         cluster
     }
 
+    fn fake_program(&self, name: &str, script: &str) {
+        let path = (self.0).write(
+            &format!("board/usr/bin/{name}"),
+            &format!("#!/bin/sh\n{script}\n"),
+        );
+        std::fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+    }
+
     fn run(&self, arguments: &[&str]) -> CommandOutput {
         self.0
             .run(&[arguments, &["--templates", "my", "--yes"]].concat())
@@ -84,7 +95,7 @@ fn check_status_and_watch_report_each_hardware_fault() {
 
     cluster
         .run(&["status"])
-        .assert_success()
+        .assert_code(4)
         .assert_contains(&FAULT_MESSAGES);
     cluster
         .run(&["check"])
@@ -97,6 +108,69 @@ fn check_status_and_watch_report_each_hardware_fault() {
     }
     let watched = cluster.run(&["watch", "--once"]).assert_code(4);
     watched.assert_contains(&FAULT_MESSAGES[..3]);
+}
+
+#[test]
+fn an_earlier_under_voltage_is_found_in_the_kernels_log_or_by_the_firmwares_tool() {
+    let cluster = Cluster::deploy();
+    cluster
+        .0
+        .write("board/sys/class/hwmon/hwmon1/name", "rpi_volt\n");
+    cluster
+        .0
+        .write("board/sys/class/hwmon/hwmon1/in0_lcrit_alarm", "0\n");
+
+    for (program, output, is_found) in [
+        ("dmesg", "[ 6.1] hwmon hwmon1: Undervoltage detected!", true),
+        ("dmesg", "[ 6.1] Under-voltage detected! (0x00050005)", true),
+        ("dmesg", "[ 6.1] hwmon hwmon1: Voltage normalised", false),
+        ("vcgencmd", "throttled=0x0", false),
+        ("vcgencmd", "throttled=0x50000", true),
+    ] {
+        cluster.fake_program(program, &format!("echo '{output}'"));
+        let status = cluster.run(&["status"]).assert_success().stdout;
+        assert_eq!(
+            status.contains("a has had too little power"),
+            is_found,
+            "{output}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_slow_board_is_awaited_with_patience_and_else_not_checked() {
+    let cluster = Cluster::deploy();
+    cluster
+        .0
+        .write("board/sys/class/thermal/thermal_zone0/temp", "83250\n");
+    cluster.fake_program("dmesg", "sleep 17");
+
+    std::thread::scope(|threads| {
+        threads.spawn(|| {
+            cluster
+                .run(&["status", "--patience", "3"])
+                .assert_contains(&["a is too hot"])
+        });
+        let status = cluster.run(&["status"]).assert_code(4);
+        status.assert_contains(&["c: not checked: the power, disks and certificates of a."]);
+    });
+}
+
+#[test]
+fn a_card_that_was_written_a_lot_is_named() {
+    let cluster = Cluster::deploy();
+    let write_counter = |sectors: u64| {
+        let counters = format!("1 0 8 1 9 0 {sectors} 5 0 6 6\n");
+        cluster.0.write("board/sys/block/mmcblk0/stat", &counters);
+        cluster.run(&["status"]).assert_success().stdout
+    };
+
+    assert!(
+        write_counter(4_000_000).contains("all is well"),
+        "2 GB, as of a deploy"
+    );
+    assert!(write_counter(1 << 40).contains("The card of a wears fast"));
 }
 
 #[test]

@@ -85,5 +85,5 @@ fn status_names_the_deployed_certificate_of_a_route_until_its_renewal_is_deploye
     let file = "local/c/a/var/lib/sdtd/c/units/front-server/route-certificates";
     cluster.0.write(file, "shop expires at 1000\n");
     let status = cluster.run("status").assert_code(4);
-    status.assert_contains(&["c: the certificate of the route to shop expired"]);
+    status.assert_contains(&["the certificate of the route to shop expired"]);
 }

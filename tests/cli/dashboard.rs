@@ -1,4 +1,4 @@
-//! `sdtd dashboard` and `sdtd watch` on a cluster whose instances are all down. The lab tests cover
+//! `sdtd dashboard` and `sdtd watch` on a cluster that was never deployed. The lab tests cover
 //! running clusters.
 
 use std::io::{Read, Write};
@@ -11,12 +11,13 @@ use crate::support::cli::{Cli, run_with_timeout};
 use crate::support::dashboard::{DashboardProcess, PASSWORD_HEADER, WebhookReceiver};
 
 /// The routes that need no authentication, because they reveal nothing about the cluster.
-pub const PUBLIC_ROUTES: [&str; 5] = [
+pub const PUBLIC_ROUTES: [&str; 6] = [
     "/dashboard.js",
     "/dashboard.css",
     "/icon.svg",
     "/login",
     "/ready",
+    "/welcome",
 ];
 
 /// Returns a machine with the inventory of a local cluster that was never deployed.
@@ -31,7 +32,7 @@ fn cli_with_cluster() -> Cli {
 
 fn start_dashboard(cli: &Cli, ip: &str, options: &[&str]) -> DashboardProcess {
     let dashboard = DashboardProcess::start(cli.sdtd(&["dashboard"]).args(options), ip);
-    dashboard.wait_for_text("/", "is down");
+    dashboard.wait_for_text("/", "is not deployed");
     dashboard
 }
 
@@ -271,12 +272,13 @@ fn an_alert_is_retried_until_it_is_delivered_once() {
         .assert_code(1)
         .assert_contains(&["SDTD-WATCH-03"]);
 
-    let append = r#"echo "$SDTD_ALERT_STATE $SDTD_ALERT_HOST $(cat)" >>sent"#;
+    let append = r#"echo "$SDTD_ALERT_STATE $SDTD_ALERT_SUBJECT $(cat)" >>sent"#;
     for _ in 0..2 {
         cli.run(&[&check[..], &[append]].concat()).assert_code(4);
     }
     let sent = std::fs::read_to_string(cli.path("sent")).unwrap();
-    let expected = "firing n1 hidden-name: kafka.broker@n1 is down. If it does not come back, run `sdtd start --only kafka.broker@n1`.\n";
+    let expected =
+        "firing hidden-name hidden-name: hidden-name is not deployed. Run `sdtd deploy`.\n";
     assert_eq!(sent.matches(expected).count(), 1, "{sent}");
 }
 
@@ -394,5 +396,5 @@ fn password_guesses_are_rate_limited() {
     let statuses: Vec<_> = guesses.collect();
     assert_eq!(statuses[..10], [401; 10]);
     assert!(statuses.iter().filter(|status| **status == 429).count() > 30);
-    dashboard.wait_for_text("/", "is down");
+    dashboard.wait_for_text("/", "is not deployed");
 }

@@ -82,7 +82,7 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     webhook.is_broken.store(true, Ordering::Relaxed);
     run_on("stop", "n3");
     let page = second.wait_for_text("/", "dashboard.server@n3 is down");
-    assert!(!page.contains("Host n3"), "{page}");
+    assert!(!page.contains("n3 does not answer"), "{page}");
     second.wait_for_text(
         "/",
         "Alerts are not being sent: the webhook failed: it answered 502",

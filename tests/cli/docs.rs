@@ -67,6 +67,7 @@ fn references_match_what_the_program_prints() {
     assert_generated("docs/reference/inventory.md", &["reference", "inventory"]);
     assert_generated("docs/reference/catalog.md", &["reference", "catalog"]);
     assert_generated("docs/reference/templates.md", &["reference", "templates"]);
+    assert_generated("docs/reference/findings.md", &["reference", "findings"]);
     assert_generated("docs/reference/drills.md", &["reference", "drills"]);
     assert_generated("docs/reference/errors.md", &["reference", "errors"]);
     assert_generated("docs/reference/commands.md", &["reference", "commands"]);

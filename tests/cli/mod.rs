@@ -11,6 +11,7 @@ mod dashboard;
 mod dashboard_service;
 mod debug_log;
 mod docs;
+mod health;
 mod hostile_files;
 mod hostile_host;
 mod inherited_files;

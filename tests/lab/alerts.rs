@@ -103,12 +103,12 @@ impl AlertObservers {
         std::fs::read_to_string(self.cli.path("sent")).unwrap_or_default()
     }
 
-    /// Waits until alerts, each `(kind, label, subject)`, are `firing` or `resolved` in Prometheus
+    /// Waits until alerts, each `(kind, subject)`, are `firing` or `resolved` in Prometheus
     /// and in `sdtd watch`.
-    fn assert_alerts(&self, state: &str, alerts: &[(&str, &str, &str)]) {
-        for (kind, label, subject) in alerts {
+    fn assert_alerts(&self, state: &str, alerts: &[(&str, &str)]) {
+        for (kind, subject) in alerts {
             self.wait_for_query(
-                &format!("ALERTS{{alertname='{kind}',alertstate='firing',{label}='{subject}'}}"),
+                &format!("ALERTS{{alertname='{kind}',alertstate='firing',subject='{subject}'}}"),
                 state == "firing",
             );
         }
@@ -118,10 +118,10 @@ impl AlertObservers {
 
     /// Runs checks until the last message of `sdtd watch` about each of these alerts has this
     /// state.
-    fn assert_sent(&self, state: &str, alerts: &[(&str, &str, &str)]) {
+    fn assert_sent(&self, state: &str, alerts: &[(&str, &str)]) {
         wait_for(&format!("watch says {state}: {alerts:?}"), 120, || {
             let sent = self.run_watch();
-            let are_sent = alerts.iter().all(|(kind, _, subject)| {
+            let are_sent = alerts.iter().all(|(kind, subject)| {
                 sent.lines()
                     .rfind(|line| line.ends_with(&format!(" {kind} {subject}")))
                     .is_some_and(|line| line.starts_with(state))
@@ -190,12 +190,12 @@ pub fn each_alert_fires_and_resolves_on_a_real_fault(lab: &mut Lab) {
     lab.run(&["cpu", "pi1", "20"]);
     lab.on("pi1", "systemd-run --unit=busy sh -c 'while :; do :; done'");
     let trends = [
-        ("DiskFilling", "host", "pi3"),
-        ("GroupFallsBehind", "consumergroup", "slow"),
-        ("HostOverloaded", "host", "pi1"),
+        ("DiskFilling", "pi3"),
+        ("GroupFallsBehind", "slow"),
+        ("HostOverloaded", "pi1"),
     ];
     observers.assert_alerts("firing", &trends);
-    observers.assert_sent("firing", &[("ClusterDrifted", "", "")]);
+    observers.assert_sent("firing", &[("ClusterDrifted", "")]);
 
     drop(load);
     lab.on("pi1", "systemctl stop busy");
@@ -208,20 +208,20 @@ pub fn each_alert_fires_and_resolves_on_a_real_fault(lab: &mut Lab) {
     cli.run(&["consume", "safe", "--group", "slow"])
         .assert_success();
     observers.assert_alerts("resolved", &trends);
-    observers.assert_sent("resolved", &[("ClusterDrifted", "", "")]);
+    observers.assert_sent("resolved", &[("ClusterDrifted", "")]);
 
     lab.on("pi4", "systemctl stop kafka-broker");
     lab.run(&["kill", "pi5"]);
     let outages = [
-        ("InstanceDown", "member", "kafka.broker@pi4"),
-        ("HostDown", "host", "pi5"),
-        ("PartitionsOffline", "topic", ""),
-        ("ReplicasMissing", "topic", ""),
+        ("InstanceDown", "kafka.broker@pi4"),
+        ("HostDown", "pi5"),
+        ("PartitionsOffline", ""),
+        ("ReplicasMissing", ""),
     ];
     observers.assert_alerts("firing", &outages);
 
     lab.on("pi2", "systemctl kill -s STOP zookeeper-server");
-    let frozen = [("InstanceFrozen", "member", "zookeeper.server@pi2")];
+    let frozen = [("InstanceFrozen", "zookeeper.server@pi2")];
     observers.assert_alerts("firing", &frozen);
 
     lab.on("pi2", "systemctl kill -s CONT zookeeper-server");
@@ -234,7 +234,7 @@ pub fn each_alert_fires_and_resolves_on_a_real_fault(lab: &mut Lab) {
         "pi5",
         "ip route add blackhole 10.77.0.1; ip route add blackhole 10.77.0.2",
     );
-    let unhealthy = [("InstanceUnhealthy", "member", "zookeeper.server@pi5")];
+    let unhealthy = [("InstanceUnhealthy", "zookeeper.server@pi5")];
     observers.assert_alerts("firing", &unhealthy);
     lab.on(
         "pi5",
@@ -243,7 +243,7 @@ pub fn each_alert_fires_and_resolves_on_a_real_fault(lab: &mut Lab) {
     observers.assert_alerts("resolved", &unhealthy);
 
     raise_latency(lab);
-    let slow = [("MetricAboveLimit", "member", "zookeeper.server@pi5")];
+    let slow = [("MetricAboveLimit", "zookeeper.server@pi5")];
     observers.assert_alerts("firing", &slow);
     lab.on("pi5", "systemctl restart zookeeper-server");
     observers.assert_alerts("resolved", &slow);

@@ -304,6 +304,12 @@ fn search_many_messages(cluster: &mut WatchedCluster) {
         .assert_success();
 }
 
+/// Returns the seconds within the hour of the time in a banner's sentence.
+fn seconds_of_since(banner: &str) -> u64 {
+    let time = banner.split(", since ").nth(1).unwrap();
+    time[3..5].parse::<u64>().unwrap() * 60 + time[6..8].parse::<u64>().unwrap()
+}
+
 /// A broker is killed, all are stopped, and a host is switched off. The page reports each outage,
 /// and clears it afterwards.
 pub fn outages_are_reported_and_clear_after_recovery(lab: &mut Lab) {
@@ -331,6 +337,17 @@ pub fn outages_are_reported_and_clear_after_recovery(lab: &mut Lab) {
         cluster
             .dashboard
             .wait_for_text("/log-lines?only=pi5", "INFO");
+        // A dashboard that starts later learns from systemd since when the broker is down.
+        let stopped = cluster.browser.text_of("#sentence");
+        std::thread::sleep(Duration::from_secs(10));
+        let later = DashboardProcess::start(&mut cluster.cli.sdtd(&["dashboard"]), "127.0.0.1");
+        let page = later.wait_for_text("/", "It was killed.");
+        let delay_s = (seconds_of_since(&page) + 3600 - seconds_of_since(&stopped) + 5) % 3600;
+        assert!(
+            delay_s < 10 && !page.contains("or earlier"),
+            "{stopped}\n{page}"
+        );
+        drop(later);
 
         for host in HOSTS {
             lab.on(host, "systemctl start kafka-broker");
@@ -339,11 +356,12 @@ pub fn outages_are_reported_and_clear_after_recovery(lab: &mut Lab) {
 
         // Without its link the host can't even close its connections.
         lab.run(&["cut", "pi3"]);
-        cluster.assert_cause_is_reported("host-off", "Host pi3 does not answer");
+        cluster.assert_cause_is_reported("host-off", "pi3 does not answer");
         lab.run(&["kill", "pi3"]);
         cluster.dashboard.wait_for_text("/log-lines", "pi3");
         let late = DashboardProcess::start(&mut cluster.cli.sdtd(&["dashboard"]), "127.0.0.1");
-        late.wait_for_text("/", "Host pi3 does not answer");
+        let page = late.wait_for_text("/", "pi3 does not answer, since");
+        assert!(page.contains("or earlier."), "{page}");
 
         lab.run(&["boot", "pi3"]);
         lab.run(&["join", "pi3"]);
@@ -358,10 +376,12 @@ pub fn an_action_waits_for_confirmation(lab: &mut Lab) {
     with_watched_cluster(lab, |lab, cluster| {
         let (browser, starts) = (&mut cluster.browser, lab.unit_start_times());
         browser.visit("actions");
-        for (answer, result) in [("no", "nothing was changed"), ("yes", "done")] {
+        for (answer, result) in [("no", "cancelled"), ("yes", "done")] {
             browser.evaluate(
                 "document.querySelector('[value=restart]').form.target.value = 'kafka.broker@pi5'",
             );
+            // A second click within a moment would count as a double click.
+            std::thread::sleep(Duration::from_secs(1));
             browser.click("[value=restart]");
             let plan = browser.wait_for_text("#action", "Carry out this plan?", 60);
             assert!(

@@ -137,7 +137,7 @@ fn lose_serving_host(lab: &mut Lab, balancer: &HostedDashboard, browser: &mut Br
         "dashboard: a request for the dead host was answered after {:.1?}",
         began.elapsed()
     ));
-    assert_sentence(browser, "Host pi1 does not answer", 10);
+    assert_sentence(browser, "pi1 does not answer", 10);
     browser.check_appearance("hosted-host-off");
 }
 

@@ -44,6 +44,7 @@ pub const TESTS: &[ClusterTest] = cluster_tests!["local", OnThisMachine;
     Long: examples::the_jobs_of_the_streams_example_produce_their_results "flink hdfs kafka spark zookeeper examples/streams",
     Long: external_clients::a_broker_is_reached_through_a_forwarded_port "kafka zookeeper",
     Long: foreign_files::other_peoples_files_survive_killed_runs "tests/fixtures/services",
+    Long: health::a_lost_quorum_and_a_failed_start_are_explained "kafka zookeeper",
     Long: in_effect::cases::no_history_stays_in_brokers_with_zookeeper "kafka zookeeper",
     Long: in_effect::cases::no_history_stays_in_brokers_of_kafka_4 "kafka",
     Lab: in_effect::random::three_rounds_leave_no_history "kafka zookeeper",

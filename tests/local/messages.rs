@@ -422,10 +422,7 @@ fn run_commands_without_two_brokers(shell: &ClusterShell<'_>) {
         ("sdtd groups describe relay", both),
         ("sdtd groups reset relay --to end --yes", both),
         ("sdtd bench --yes", both),
-        (
-            "sdtd top",
-            &["FROZEN", "DOWN", "kafka.broker@n1 does not answer"],
-        ),
+        ("sdtd top", &["FROZEN", "DOWN", "is frozen"]),
         (
             "sdtd consume single",
             &["SDTD-TOPIC-09", "2 of 3 partitions"],

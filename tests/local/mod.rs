@@ -10,6 +10,7 @@ mod dynamic_config;
 mod examples;
 mod external_clients;
 mod foreign_files;
+mod health;
 mod in_effect;
 mod jobs;
 pub mod list;

@@ -153,6 +153,7 @@ fn a_password_that_a_host_echoes_is_masked_by_every_reporter() {
 
     let started = sdtd_model::event::EventKind::RunStarted {
         command: "deploy".to_owned(),
+        arguments: Vec::new(),
         cluster: "guarded".to_owned(),
         run: "1".to_owned(),
         time: 1,

@@ -212,7 +212,7 @@ impl Browser {
     }
 
     /// Sets the width of the window, and the theme that the system prefers.
-    fn set_screen(&mut self, width: u32, theme: &str) {
+    pub fn set_screen(&mut self, width: u32, theme: &str) {
         self.call(
             "Emulation.setDeviceMetricsOverride",
             json!({ "width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false }),

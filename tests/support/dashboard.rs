@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use regex_lite::Regex;
 
-use sdtd_monitor::AlertKind;
+use sdtd_monitor::FindingKind;
 
 /// The password of the dashboards in tests.
 pub const PASSWORD: &str = "a-password-for-tests";
@@ -174,13 +174,14 @@ pub fn wait_for<T>(what: &str, seconds: u64, mut attempt: impl FnMut() -> Result
 
 /// The alerts that the machine which runs the tests can cause: local hosts and those of the lab
 /// share its processor, disks and sensors.
-const MACHINE_ALERTS: [AlertKind; 6] = [
-    AlertKind::DiskErrors,
-    AlertKind::DiskFilling,
-    AlertKind::HostHot,
-    AlertKind::HostOverloaded,
-    AlertKind::HostThrottled,
-    AlertKind::UnderVoltage,
+const MACHINE_ALERTS: [FindingKind; 7] = [
+    FindingKind::CardWear,
+    FindingKind::DiskErrors,
+    FindingKind::DiskFilling,
+    FindingKind::HostHot,
+    FindingKind::HostOverloaded,
+    FindingKind::HostThrottled,
+    FindingKind::UnderVoltage,
 ];
 
 /// Whether a line has the name of one of the [`MACHINE_ALERTS`].
@@ -192,10 +193,12 @@ pub fn names_machine_alert(line: &str) -> bool {
 /// Waits until a page reports no outage and no problem with a partition. The banner shows the most
 /// severe alert, so a metric alert or one of the [`MACHINE_ALERTS`] there also counts as healthy.
 pub fn wait_until_page_is_healthy(mut read_page: impl FnMut() -> String) {
-    let accepted_kinds = MACHINE_ALERTS.iter().chain([&AlertKind::MetricAboveLimit]);
-    let mut patterns = vec!["All is well".to_owned()];
+    let accepted_kinds = MACHINE_ALERTS
+        .iter()
+        .chain([&FindingKind::MetricAboveLimit]);
+    let mut patterns = vec!["All is well|No fault was found".to_owned()];
     patterns.extend(accepted_kinds.map(|kind| {
-        let sentence = kind.definition().sentence;
+        let sentence = kind.definition().sentence.english;
         sentence.replace("{subject}", ".*").replace("{value}", ".*")
     }));
     let accepted = Regex::new(&patterns.join("|")).unwrap();

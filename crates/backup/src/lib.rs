@@ -18,7 +18,8 @@
 //! Both work on a `Store`, of which there are three kinds: `hook_store` runs a service's hook,
 //! `sharded_store` runs it on all instances, and `topic_store` is a client of the service's driver.
 //! Hooks and files alike are shell scripts whose input or output is a stream (`script_stream`), so
-//! a folder may be on this machine or on a host.
+//! a folder may be on this machine or on a host. `schedule` decides when `sdtd watch` makes a
+//! backup.
 
 mod backup_folder;
 mod backup_run;
@@ -32,6 +33,7 @@ mod message_line;
 mod prepared_restore;
 mod restore_run;
 mod retention;
+mod schedule;
 mod script_stream;
 mod selection;
 mod sharded_store;
@@ -47,11 +49,15 @@ pub use backup_folder::{BackupFolder, BackupLocation, StoredBackup};
 pub use backup_run::{BackupOptions, create_backup};
 pub use cluster_setup::ClusterSetup;
 pub use data_summary::describe_counts;
-pub use host_notes::{is_complete_backup, note_backup, write_backup_record};
+pub use host_notes::{is_complete_backup, note_backup};
 pub use manifest::{BackupGap, Manifest};
 pub use prepared_restore::KeyChange;
 pub use prepared_restore::PreparedRestore;
 pub use restore_run::{RestoreError, RestoreOptions, RestoreReport, StoreState};
+pub use schedule::{
+    Attempt, BackupSchedule, Round, ScheduleFailure, end_schedule, local_path, read_backup_failure,
+    read_command_failure, read_json_or_default, update_lagging_hosts, write_json_atomically,
+};
 pub use selection::DataSelector;
 pub use store_clients::StoreClients;
 pub use store_results::PresentData;

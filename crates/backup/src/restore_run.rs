@@ -493,7 +493,10 @@ impl RestoreRun<'_> {
                 format!("rm -f {file}")
             } else {
                 let text = quote(&text);
-                format!("printf %s {text} >{file}.new && sync {file}.new && mv {file}.new {file}")
+                // The dashboards on the hosts read the file, without privileges.
+                format!(
+                    "umask 022 && printf %s {text} >{file}.new && sync {file}.new && mv {file}.new {file}"
+                )
             };
 
             // The restored data may still be in the page cache. Sync them before the marker says

@@ -275,6 +275,10 @@ impl DrillRun<'_> {
             "load",
             format!("messages are acknowledged, on topic {topic}"),
         );
+        if let Some(warning) = crate::topic_replicas::find_weaker_topics(self.context, topic).await
+        {
+            self.context.events.emit_warning(warning);
+        }
 
         if self.drill.fault.kills_sdtd() {
             return Ok(());

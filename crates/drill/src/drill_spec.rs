@@ -143,7 +143,8 @@ pub enum FaultSpec {
     Pause,
     /// Its host is cut off from the services on other hosts for the given time. SSH continues to work.
     CutNetwork,
-    /// All services on its host are killed at once, and start again after the given time.
+    /// All services on its host are killed at once, and start again after the given time. Unlike in a real power cut, the
+    /// host keeps the writes that are not synced yet.
     PowerOff,
     /// The disk with its data is full for the given time. Only possible if the data have a separate disk.
     DiskFull,

@@ -1,43 +1,43 @@
-//! Checks that all quorums, instances and services are healthy, with the probes that their
-//! descriptors name.
+//! Waits until the judge of health finds nothing that bears on a drill.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use sdtd_catalog::Probe;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_run::verify::Prober;
+use sdtd_model::event_sink::EventSink;
+use sdtd_model::text_for_people::join_first;
+use sdtd_monitor::{Collector, Effect, Finding, FindingKind, assess_once};
+use sdtd_plan::RoleMetrics;
+use sdtd_run::verify::run_checks;
 
 use super::drill_context::DrillContext;
 
-/// How long one probe may take before it counts as failed.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How many failed probes an error message lists.
-const MAX_LISTED_FAILURES: usize = 3;
+/// How many findings an error message lists.
+const MAX_LISTED_FINDINGS: usize = 3;
 
-/// Waits until all instances, quorums and services are healthy.
+/// Waits until all hosts, instances, partitions and services are healthy.
 ///
 /// # Errors
-/// `ClusterNotHealthy`, with the failed probes, after `within`; or `Interrupted`.
+/// `ClusterNotHealthy`, with the findings, after `within`; or `Interrupted`.
 pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Result<(), Problem> {
     let began = Instant::now();
     loop {
-        let wrong = find_unhealthy(&context.prober).await;
-        if wrong.is_empty() {
+        let findings = list_obstacles(context).await;
+        if findings.is_empty() {
             return Ok(());
         }
 
         context.check_not_interrupted()?;
         if began.elapsed() > within {
-            let named: Vec<String> = wrong.into_iter().take(MAX_LISTED_FAILURES).collect();
+            let notes = findings.iter().flat_map(Finding::to_problems);
             let cause = format!(
                 "the cluster is not healthy after {} s: {}",
                 within.as_secs(),
-                named.join("; ")
+                join_first(notes.map(|note| note.cause), MAX_LISTED_FINDINGS, "; ")
             );
             return Err(Problem::new(ErrorCode::ClusterNotHealthy, cause)
                 .with_help("`sdtd status` and `sdtd verify` show what is wrong"));
@@ -46,56 +46,32 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
     }
 }
 
-/// Describes each failure. Services are only probed once all instances and quorums are healthy.
-async fn find_unhealthy(prober: &Prober) -> Vec<String> {
-    // Probes of whole services are expensive, so they run only once all instances are healthy.
-    let wrong = unhealthy_instances(prober).await;
-    if wrong.is_empty() {
-        unhealthy_services(prober).await
-    } else {
-        wrong
+async fn list_obstacles(context: &DrillContext) -> Vec<Finding> {
+    let prober = context.prober.with_shared_answers();
+    let mut collector = Collector::for_one_look(BTreeMap::new());
+    for (host, _) in prober.connected_hosts.iter() {
+        let paths = &context.state_paths[host];
+        collector.watch_connected_host(host, paths, &RoleMetrics::default(), &prober);
     }
+    collector.watch_statuses(&prober);
+    collector.watch_topic_service(&prober, &context.service, &context.action);
+
+    let mut snapshot = collector.first_snapshot().await;
+    let obstacles = keep_obstacles(assess_once(&snapshot));
+    if !obstacles.is_empty() {
+        return obstacles;
+    }
+    // Checks of whole services are expensive, so they run only once all instances are healthy.
+    snapshot.failed_checks =
+        run_checks(&context.prober, &EventSink::discarding(), Duration::ZERO).await;
+    keep_obstacles(assess_once(&snapshot))
 }
 
-async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
-    let prober = prober.with_shared_answers();
-    let mut probes = Vec::new();
-    for role in &prober.view.roles {
-        for (n, member) in prober.view.members_of_role(&role.role).enumerate() {
-            // A quorum is checked once, through its first member.
-            let quorum = (n == 0 && role.quorum.is_some()).then_some(&Probe::Quorum);
-            probes.extend(role.ready.iter().chain(quorum).map(|probe| (probe, member)));
-        }
-    }
-
-    let asked = probes.into_iter().map(|(probe, member)| {
-        let prober = &prober;
-        async move {
-            let answer = timeout(PROBE_TIMEOUT, prober.probe_instance(probe, member)).await;
-            let why = match &answer {
-                Ok(answer) => answer.reason()?.to_owned(),
-                Err(_) => "it does not answer".to_owned(),
-            };
-            Some(format!("{}: {probe}: {why}", member.id))
-        }
+/// Keeps the findings about hosts and services. An overdue backup, for one, is no obstacle.
+fn keep_obstacles(mut findings: Vec<Finding>) -> Vec<Finding> {
+    findings.retain(|finding| {
+        let is_unseen_host = finding.kind == FindingKind::NotChecked && finding.host.is_some();
+        finding.kind.definition().effect != Effect::None || is_unseen_host
     });
-    join_all(asked).await.into_iter().flatten().collect()
-}
-
-async fn unhealthy_services(prober: &Prober) -> Vec<String> {
-    let mut wrong = Vec::new();
-    for (service, probes) in &prober.view.verify {
-        if prober.view.instances_of_service(service).next().is_none() {
-            continue;
-        }
-        for probe in probes {
-            let answer = timeout(PROBE_TIMEOUT, prober.probe_service(probe, service)).await;
-            let why = match answer {
-                Ok(answer) => answer.reason().map(str::to_owned),
-                Err(_) => Some("it does not answer".to_owned()),
-            };
-            wrong.extend(why.map(|why| format!("{service}: {probe}: {why}")));
-        }
-    }
-    wrong
+    findings
 }

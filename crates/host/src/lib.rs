@@ -53,7 +53,7 @@ pub use in_memory_host::InMemoryHost;
 pub use interactive_script::InteractiveScript;
 pub use local_machine::LocalMachine;
 pub use lock_request::PEER_KEY_FUNCTIONS;
-pub use log_tail::read_log_function;
+pub use log_tail::log_functions;
 pub use package_upload::PackageUpload;
 pub use persistent_connections::PersistentConnections;
 pub use remote_host::RemoteHost;

@@ -2,6 +2,9 @@
 //!
 //! An instance has two logs: its own log file, and its stdout and stderr. The second is in
 //! the journal, or in its `.out` file on a host without systemd.
+//!
+//! A process that dies before it opens its log file leaves the lines of its predecessor there, with
+//! another cause. Only the output of such a failed start is shown.
 
 use std::time::Duration;
 
@@ -17,8 +20,7 @@ const CUTOFF_PREFIX: &str = "@sdtd-since ";
 ///
 /// The function refuses symlinks. The service could plant one right after that check, so root reads
 /// the file as the service's user.
-#[must_use]
-pub fn read_log_function(member: &InstanceView) -> String {
+fn read_log_function(member: &InstanceView) -> String {
     let user = quote(member.user.as_deref().unwrap_or_default());
     format!(
         r#"{AS_SERVICE_FUNCTIONS}read_log() {{
@@ -32,6 +34,45 @@ pub fn read_log_function(member: &InstanceView) -> String {
     )
 }
 
+/// Returns `read_log`, and the shell function `print_failed_start LINES`. That prints the end of the
+/// last process's output, or fails unless the process has died without writing to its log file.
+#[must_use]
+pub fn log_functions(state_paths: &HostStatePaths, member: &InstanceView) -> String {
+    let folder = quote(&format!("{}/units/{}", state_paths.state, member.unit));
+    let (is_dead, print_output) = if state_paths.pidfiles {
+        (
+            format!("! sh {folder}/ctl pid >/dev/null && read -r start <{folder}/output-start"),
+            format!(
+                r#"read_log {} -c "+$start" | tail -n "$1""#,
+                output_file(member)
+            ),
+        )
+    } else {
+        let unit = quote(&format!("{}.service", member.unit));
+        (
+            format!(r#"[ "$(systemctl show -p MainPID --value {unit})" = 0 ]"#),
+            format!(
+                r#"journalctl --no-pager -q -o cat -n "$1" --since="@$(stat -c %Y {folder}/running)" _SYSTEMD_UNIT={unit}"#
+            ),
+        )
+    };
+    // Each start writes the file `running`.
+    format!(
+        r#"{}print_failed_start() {{
+  [ -e {folder}/running ] && ! [ {} -nt {folder}/running ] && {is_dead} &&
+    output=$({print_output}) && [ -n "$output" ] && printf '%s\n' "$output"
+}} 2>/dev/null
+"#,
+        read_log_function(member),
+        quote(&member.log)
+    )
+}
+
+fn output_file(member: &InstanceView) -> String {
+    let stem = member.log.strip_suffix(".log").unwrap_or(&member.log);
+    quote(&format!("{stem}.out"))
+}
+
 /// Returns the script that prints the last `lines` of both logs.
 pub(super) fn log_tail_script(
     state_paths: &HostStatePaths,
@@ -41,7 +82,10 @@ pub(super) fn log_tail_script(
 ) -> String {
     let seconds = since.map(|since| since.as_secs());
     let log = quote(&member.log);
-    let mut script = read_log_function(member);
+    let mut script = log_functions(state_paths, member);
+    if since.is_some() {
+        script += &format!("if print_failed_start {lines}; then exit; fi\n");
+    }
     script += &format!("read_log {log} -n {lines} 2>/dev/null\necho\n");
 
     // The cutoff is computed on the host, because the logs' timestamps come from the host's clock.
@@ -51,8 +95,7 @@ pub(super) fn log_tail_script(
     }
 
     if state_paths.pidfiles {
-        let stem = member.log.strip_suffix(".log").unwrap_or(&member.log);
-        let output_file = quote(&format!("{stem}.out"));
+        let output_file = output_file(member);
         script += &format!("read_log {output_file} -n {lines} 2>/dev/null\n");
     } else {
         let unit = quote(&member.unit);

@@ -31,6 +31,9 @@ pub enum EventKind {
     RunStarted {
         /// The command, such as `deploy`.
         command: String,
+        /// The command line after the program's name, without secrets; empty in the logs of 1.0.0.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        arguments: Vec<String>,
         /// The cluster's name.
         cluster: String,
         /// The run's id, sortable by time.
@@ -372,6 +375,9 @@ pub fn describe_problems(problems: &[Problem]) -> String {
 pub struct RunSummary {
     /// The exit code of the process.
     pub exit: u8,
+    /// Whether the user has declined the plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cancelled: bool,
     /// The result in one line; empty if the command has printed its result itself.
     pub headline: String,
     /// For each host, how many steps changed something, and what failed.

@@ -3,13 +3,16 @@
 //! `board.sh` prints the kernel's readings, and [`BoardSigns`] evaluates them. If a host lacks the
 //! kernel file for a reading, that reading counts as healthy.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
+use sdtd_model::units::DAY;
 use sdtd_plan_model::ClusterView;
 
-use crate::alert_kind::AlertKind;
+use crate::health::FindingKind;
 
 /// The temperature at which a Raspberry Pi starts throttling, in degrees Celsius.
 const THROTTLE_TEMPERATURE_C: u64 = 80;
@@ -18,6 +21,11 @@ const UNDER_VOLTAGE_BITS: u32 = 1 | 1 << 16;
 /// The bits of `get_throttled` for a processor that is currently capped or throttled. The soft
 /// temperature limit is ignored, since a Raspberry Pi 3B+ reaches it under any load.
 const THROTTLED_BITS: u32 = 0b110;
+/// The terabytes a year from which a card wears fast. An idle host writes about one; see
+/// `docs/concepts/card-wear.md`.
+const HEAVY_WEAR_TB: u64 = 5;
+/// The maximum number of units that are read from one host.
+const MAX_UNITS: usize = 256;
 
 /// The interval in which a host was without power, as Unix times by its own clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +47,8 @@ impl HostOutage {
 }
 
 /// A host's hardware health, as its kernel reports it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct BoardSigns {
     under_voltage: bool,
     throttled: bool,
@@ -47,14 +56,19 @@ pub struct BoardSigns {
     read_only: bool,
     disk_errors: u64,
     unsynchronized: bool,
+    /// The terabytes that the busiest SD card takes in a year, at its mean rate since the boot.
+    card_tb_per_year: u64,
+    /// The units that were installed after the outage.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) newer_units: BTreeSet<String>,
     /// The power outage that ended with the host's current boot, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) outage: Option<HostOutage>,
 }
 
 impl BoardSigns {
     /// Adds a line of `board.sh`, without its `board:`.
-    pub(crate) fn add_line(&mut self, line: &str) {
+    pub fn add_line(&mut self, line: &str) {
         let (name, value) = line.split_once(' ').unwrap_or_default();
         let number: u64 = value.parse().unwrap_or(0);
         match name {
@@ -71,7 +85,21 @@ impl BoardSigns {
             "disk-errors" => self.disk_errors = self.disk_errors.max(number),
             "synchronized" => self.unsynchronized = value == "no",
             "power-cut" => self.add_outage(value),
+            "newer-unit" if self.newer_units.len() < MAX_UNITS => {
+                _ = self.newer_units.insert(value.to_owned())
+            }
+            "card-written" => self.add_card(value),
             _ => {}
+        }
+    }
+
+    fn add_card(&mut self, counters: &str) {
+        let counters: Vec<u64> = counters.split(' ').flat_map(str::parse).collect();
+        if let [sectors, uptime_s] = counters[..] {
+            // A deploy writes a gigabyte in its first minutes, which says nothing about the year.
+            let days = uptime_s.max(DAY) as f64 / DAY as f64;
+            let terabytes = sectors as f64 * 512.0 / 1e12 / days * 365.0;
+            self.card_tb_per_year = self.card_tb_per_year.max(terabytes as u64);
         }
     }
 
@@ -87,24 +115,28 @@ impl BoardSigns {
         }
     }
 
-    /// Returns each board alert kind, most severe first, with its value if it applies to this
+    /// Returns each kind of finding about boards, most severe first, with its value if it applies to this
     /// board.
-    pub(crate) fn by_kind(&self) -> [(AlertKind, Option<u64>); 6] {
+    pub(crate) fn by_kind(&self) -> [(FindingKind, Option<u64>); 7] {
         [
-            (AlertKind::RootReadOnly, self.read_only.then_some(1)),
+            (FindingKind::RootReadOnly, self.read_only.then_some(1)),
             (
-                AlertKind::DiskErrors,
+                FindingKind::DiskErrors,
                 Some(self.disk_errors).filter(|n| *n > 0),
             ),
-            (AlertKind::UnderVoltage, self.under_voltage.then_some(1)),
+            (FindingKind::UnderVoltage, self.under_voltage.then_some(1)),
             (
-                AlertKind::HostHot,
+                FindingKind::HostHot,
                 Some(self.degrees).filter(|n| *n >= THROTTLE_TEMPERATURE_C),
             ),
-            (AlertKind::HostThrottled, self.throttled.then_some(1)),
+            (FindingKind::HostThrottled, self.throttled.then_some(1)),
             (
-                AlertKind::ClockNotSynchronized,
+                FindingKind::ClockNotSynchronized,
                 self.unsynchronized.then_some(1),
+            ),
+            (
+                FindingKind::CardWear,
+                Some(self.card_tb_per_year).filter(|n| *n >= HEAVY_WEAR_TB),
             ),
         ]
     }
@@ -126,7 +158,7 @@ pub(crate) fn board_function(view: &ClusterView, host: &HostName) -> String {
 mod tests {
     use super::*;
 
-    fn kinds_of(lines: &[&str]) -> Vec<AlertKind> {
+    fn kinds_of(lines: &[&str]) -> Vec<FindingKind> {
         let mut signs = BoardSigns::default();
         lines.iter().for_each(|line| signs.add_line(line));
         let found = signs.by_kind().into_iter();
@@ -140,14 +172,14 @@ mod tests {
         assert_eq!(kinds_of(&["root rw,errors=remount-ro"]), []);
         assert_eq!(
             kinds_of(&["root rw,emergency_ro"]),
-            [AlertKind::RootReadOnly]
+            [FindingKind::RootReadOnly]
         );
     }
 
     #[test]
     fn past_under_voltage_counts_and_past_throttling_does_not() {
-        assert_eq!(kinds_of(&["throttled 50000"]), [AlertKind::UnderVoltage]);
+        assert_eq!(kinds_of(&["throttled 50000"]), [FindingKind::UnderVoltage]);
         assert_eq!(kinds_of(&["throttled e0000"]), []);
-        assert_eq!(kinds_of(&["throttled 40004"]), [AlertKind::HostThrottled]);
+        assert_eq!(kinds_of(&["throttled 40004"]), [FindingKind::HostThrottled]);
     }
 }

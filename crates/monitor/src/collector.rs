@@ -1,186 +1,45 @@
 //! Runs the samplers of a cluster, and turns their buffers into a snapshot.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use indexmap::IndexMap;
-use serde::{Deserialize, Serialize};
+use futures_util::future::join_all;
 use tokio::task::JoinSet;
 
+use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
-use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::{BackupRecord, HostDescription, RoleMetrics};
-use sdtd_plan_model::{ClusterView, JobReport, ObservedConnector, join_reports};
+use sdtd_host::HostStatePaths;
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_plan::{RoleMetrics, Workloads};
+use sdtd_plan_model::{ClusterView, RoleRef};
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
 use sdtd_run::{Observed, Session};
 
 use crate::broker_sampler::BrokerSampler;
-use crate::deadlines::{CertificateExpiry, list_certificates};
+use crate::cluster_snapshot::{ClusterSnapshot, HostReport, HostSnapshot, InstanceSnapshot};
+use crate::consumer_progress::MIN_STALL;
+use crate::deadlines::list_certificates;
+use crate::deployment_state::StateEvidence;
 use crate::host_sampler::{HostSampler, connect_prober_to_host};
 use crate::host_usage::{HostUsage, ProcessState, ProcessUsage};
-use crate::power_cuts::{PowerCut, find_power_cut};
-use crate::sample_history::MissingSource;
+use crate::power_cuts::find_power_cut;
 use crate::status_sampler::StatusSampler;
-use crate::topic_snapshots::{BrokerWindows, GroupSnapshot, PartitionSnapshot, TopicSnapshot};
+use crate::topic_snapshots::{BrokerWindows, GroupSnapshot};
 
-/// A cluster as it was last sampled.
-#[derive(Debug, Clone, Default, Serialize)]
-pub struct ClusterSnapshot {
-    /// The hosts, in the inventory's order.
-    pub hosts: Vec<HostSnapshot>,
-    /// The instances, host by host.
-    pub instances: Vec<InstanceSnapshot>,
-    /// The topics, sorted by name.
-    pub topics: Vec<TopicSnapshot>,
-    /// The consumer groups, sorted by name.
-    pub groups: Vec<GroupSnapshot>,
-    /// The brokers, including unresponsive ones.
-    #[serde(skip)]
-    pub brokers: Vec<BrokerAddress>,
-    /// The hosts, brokers and instances that do not respond.
-    pub missing: Vec<MissingSource>,
-    /// The power cut that has hit several hosts within the last day.
-    #[serde(skip)]
-    pub power_cut: Option<PowerCut>,
-    /// The certificate of each service and route that expires first, and that of the authority.
-    #[serde(skip)]
-    pub certificates: Vec<CertificateExpiry>,
-}
+/// How often a caller that waits for samples looks at the buffers.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-impl ClusterSnapshot {
-    /// Returns what the responding hosts know of backups at the Unix time `now`.
-    #[must_use]
-    pub fn backup_record(&self, now: u64) -> BackupRecord {
-        let usages = self.hosts.iter().flat_map(|host| &host.usage);
-        let records: Vec<_> = usages.filter_map(|usage| usage.deadlines.backups).collect();
-        BackupRecord::combine(&records, now)
-    }
-
-    /// Whether a run of sdtd, from any machine, holds the cluster's lock.
-    #[must_use]
-    pub fn has_active_run(&self) -> bool {
-        let mut usages = self.hosts.iter().flat_map(|host| &host.usage);
-        usages.any(|usage| usage.is_locked)
-    }
-
-    /// Returns why the host or instance of this name does not respond; `None` if it responds.
-    #[must_use]
-    pub fn find_silence_cause(&self, source: &str) -> Option<&str> {
-        let missing = self.missing.iter().find(|missing| missing.source == source);
-        missing.map(|missing| missing.cause.as_str())
-    }
-
-    /// Returns the connectors as the responding workers report them, sorted by name.
-    #[must_use]
-    pub fn connectors(&self) -> Vec<ObservedConnector> {
-        join_reports(self.instances.iter().flat_map(|instance| {
-            let reports = instance.status.iter().flat_map(|status| &status.connectors);
-            reports.flatten().map(|report| (&instance.id.host, report))
-        }))
-    }
-
-    /// Returns the jobs of all engines, each as the first responding instance reports it, sorted by
-    /// name.
-    #[must_use]
-    pub fn jobs(&self) -> Vec<&JobReport> {
-        let statuses = self.instances.iter().flat_map(|instance| &instance.status);
-        let mut jobs: Vec<_> = statuses.flat_map(|status| &status.jobs).flatten().collect();
-        jobs.sort_by_key(|job| &job.name);
-        jobs.dedup_by_key(|job| &job.name);
-        jobs
-    }
-
-    /// Returns the partitions of all topics, including internal ones.
-    pub fn all_partitions(&self) -> impl Iterator<Item = &PartitionSnapshot> {
-        self.topics.iter().flat_map(|topic| &topic.partitions)
-    }
-
-    /// Whether the list of groups is complete: all sources respond, or at least the leaders of the
-    /// internal topics that store groups.
-    #[must_use]
-    pub fn has_all_groups(&self) -> bool {
-        let mut internal = self.topics.iter().filter(|topic| topic.is_internal);
-        self.missing.is_empty()
-            || !self.topics.is_empty() && internal.all(|topic| topic.messages.is_some())
-    }
-}
-
-/// A host with its present usage and its recent CPU load.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct HostSnapshot {
-    /// The host's name.
-    pub name: HostName,
-    /// The host's usage in the last second; `None` if it does not respond.
-    pub usage: Option<HostUsage>,
-    /// The busy fraction of the host's CPU in each of the last 60 samples, the oldest first.
-    pub cpu_history: Vec<f64>,
-    /// The age of `usage`; zero without one.
-    #[serde(skip)]
-    pub usage_age: Duration,
-}
-
-impl HostSnapshot {
-    /// Returns the host's mean CPU busy fraction in the last minute; `None` if it does not respond.
-    #[must_use]
-    pub fn mean_cpu_fraction(&self) -> Option<f64> {
-        let sum: f64 = self.cpu_history.iter().sum();
-        self.usage
-            .as_ref()
-            .map(|_| sum / self.cpu_history.len().max(1) as f64)
-    }
-}
-
-/// An instance as it was last sampled.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct InstanceSnapshot {
-    /// The instance's ID.
-    pub id: InstanceId,
-    /// The usage of the instance's processes; `None` if its host does not respond.
-    pub process: Option<ProcessUsage>,
-    /// The instance's gauges, and the rates of its counters as `NAME/s`.
-    pub metrics: IndexMap<String, f64>,
-    /// The alert thresholds of the instance's gauges, by name.
-    pub limits: IndexMap<String, f64>,
-    /// The metrics that are exported to Prometheus under their original names.
-    #[serde(skip)]
-    pub exported: IndexMap<String, f64>,
-    /// The instance's role and health; `None` unless statuses are sampled and its processes run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub status: Option<InstanceStatus>,
-}
-
-impl InstanceSnapshot {
-    /// Creates the snapshot of an instance that has not been sampled.
-    #[must_use]
-    pub fn unsampled(id: InstanceId) -> Self {
-        Self {
-            id,
-            process: None,
-            metrics: IndexMap::new(),
-            limits: IndexMap::new(),
-            exported: IndexMap::new(),
-            status: None,
-        }
-    }
-
-    /// Whether the instance's host responds, and its processes run and are not frozen.
-    #[must_use]
-    pub fn is_running(&self) -> bool {
-        self.process
-            .is_some_and(|process| process.state == ProcessState::Running)
-    }
-}
-
-/// The samples of one host and of its instances, and which of them do not respond.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct HostReport {
-    /// The snapshot of the host itself, with its resource usage.
-    pub host: HostSnapshot,
-    /// The instances on the host.
-    pub instances: Vec<InstanceSnapshot>,
-    /// The sources that do not respond: the host itself, or some of its instances.
-    pub missing: Vec<MissingSource>,
+/// How often sources are sampled.
+#[derive(Default)]
+enum Pace {
+    /// Until the collector is dropped.
+    #[default]
+    Continuous,
+    /// Once, so no rates are known. Of the processes whose state is given, only those that run are
+    /// asked anything: the others would be waited for.
+    Once(BTreeMap<InstanceId, ProcessState>),
 }
 
 /// Samples a cluster in background tasks, until it is dropped.
@@ -188,86 +47,239 @@ pub struct HostReport {
 /// A new collector samples nothing. Each `watch_…` method adds sources.
 #[derive(Default)]
 pub struct Collector {
+    pace: Pace,
     hosts: Vec<Arc<HostSampler>>,
     brokers: Vec<Arc<BrokerSampler>>,
+    client: Option<Arc<dyn MessageClient>>,
     statuses: Vec<Arc<StatusSampler>>,
     /// The cluster whose hosts are watched.
     view: Option<Arc<ClusterView>>,
+    workloads: Arc<Workloads>,
+    state: Mutex<StateEvidence>,
+    /// The factor by which the timeouts of a single look are multiplied.
+    patience: u32,
     tasks: JoinSet<()>,
 }
 
 impl Collector {
-    /// Starts to sample all observed hosts, and the metrics of their instances.
-    ///
-    /// A host that is unreachable now is sampled as soon as it responds.
-    pub fn watch_hosts(&mut self, session: &Session, observed: &Observed, prober: &Prober) {
-        let paths = host_state_paths(&observed.cluster);
-        let view = self.view.insert(Arc::clone(&prober.view));
-        let metrics = RoleMetrics::collect_from_catalog(&session.config.catalog, view);
-
-        for (name, host) in &observed.cluster.hosts {
-            let sampler = Arc::new(HostSampler::new(name, &paths[name].state, view, &metrics));
-            if let Some((_, error)) = session
-                .fleet
-                .missing()
-                .iter()
-                .find(|(missing, _)| missing == name)
-            {
-                sampler.history.record_host_error(error);
-            }
-            self.hosts.push(Arc::clone(&sampler));
-
-            let connection = connect_prober_to_host(
-                Arc::clone(&sampler),
-                prober.clone(),
-                host.clone(),
-                session.fleet.connector().clone(),
-            );
-            self.tasks
-                .spawn(async move { sampler.sample_forever(connection.await).await });
+    /// Creates a collector that samples each source once. `processes` are the states that the caller
+    /// knows already.
+    #[must_use]
+    pub fn for_one_look(processes: BTreeMap<InstanceId, ProcessState>) -> Self {
+        Self {
+            pace: Pace::Once(processes),
+            ..Self::default()
         }
     }
 
-    /// Starts to sample the host on which this program runs, and the metrics of its instances.
-    pub fn watch_own_host(
+    /// Creates the collector of a viewer on a host, which can't run all probes of these roles.
+    #[must_use]
+    pub fn on_host(unchecked_roles: Vec<RoleRef>) -> Self {
+        let collector = Self::default();
+        collector.replace_state(StateEvidence::OutOfReach(unchecked_roles));
+        collector
+    }
+
+    /// Sets the jobs, connectors and consumers. Call this before the brokers are watched.
+    pub fn expect_workloads(&mut self, workloads: Workloads) {
+        self.workloads = Arc::new(workloads);
+    }
+
+    pub(crate) fn replace_state(&self, state: StateEvidence) {
+        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
+    }
+
+    fn current_state(&self) -> StateEvidence {
+        (self.state.lock().unwrap_or_else(PoisonError::into_inner)).clone()
+    }
+
+    /// Returns the client for messages; `None` unless brokers are watched.
+    #[must_use]
+    pub fn message_client(&self) -> Option<Arc<dyn MessageClient>> {
+        self.client.clone()
+    }
+
+    /// Returns where a watched host keeps sdtd's files.
+    #[must_use]
+    pub fn state_paths(&self, host: &HostName) -> Option<&HostStatePaths> {
+        let sampler = self.hosts.iter().find(|sampler| sampler.host == *host)?;
+        Some(&sampler.paths)
+    }
+
+    /// Returns the state of a process as far as a single look knows it in advance.
+    fn known_process(&self, id: &InstanceId) -> Option<ProcessState> {
+        match &self.pace {
+            Pace::Once(processes) => processes.get(id).copied(),
+            Pace::Continuous => None,
+        }
+    }
+
+    /// Starts to sample the hosts of the cluster, and the metrics of their instances.
+    ///
+    /// A host that is unreachable now is sampled as soon as it responds.
+    pub fn watch_hosts(&mut self, session: &Session, observed: &Observed, prober: &Prober) {
+        let metrics = RoleMetrics::collect_from_catalog(&session.config.catalog, &prober.view);
+        let paths = host_state_paths(&observed.cluster);
+        for (name, host) in &observed.cluster.hosts {
+            if observed.is_lost(name) {
+                continue;
+            }
+            let Some((_, error)) = observed.missing.iter().find(|(missing, _)| missing == name)
+            else {
+                self.watch_connected_host(name, &paths[name], &metrics, prober);
+                continue;
+            };
+
+            let sampler = self.add_host(name, &paths[name], &metrics, prober);
+            sampler.history.record_host_error(error);
+            if matches!(self.pace, Pace::Continuous) {
+                let connector = session.fleet.connector().clone();
+                let connection = connect_prober_to_host(
+                    Arc::clone(&sampler),
+                    prober.clone(),
+                    host.clone(),
+                    connector,
+                );
+                (self.tasks).spawn(async move { sampler.sample_forever(connection.await).await });
+            }
+        }
+    }
+
+    /// Starts to sample a host to which the prober is connected, and the metrics of its instances.
+    pub fn watch_connected_host(
         &mut self,
-        host: &HostDescription,
+        host: &HostName,
+        paths: &HostStatePaths,
         metrics: &RoleMetrics,
         prober: &Prober,
     ) {
-        let sampler = Arc::new(HostSampler::new(
-            &host.name,
-            &host.state_folder,
-            &prober.view,
-            metrics,
-        ));
-        self.view = Some(Arc::clone(&prober.view));
+        let sampler = self.add_host(host, paths, metrics, prober);
+        match self.pace {
+            Pace::Continuous => self.tasks.spawn(sampler.sample_forever(prober.clone())),
+            Pace::Once(_) => self.tasks.spawn(sampler.sample_once(prober.clone())),
+        };
+    }
+
+    fn add_host(
+        &mut self,
+        host: &HostName,
+        paths: &HostStatePaths,
+        metrics: &RoleMetrics,
+        prober: &Prober,
+    ) -> Arc<HostSampler> {
+        let mut sampler = HostSampler::new(host, paths, &prober.view, metrics);
+        if matches!(self.pace, Pace::Once(_)) {
+            sampler.metrics.retain(|metrics| {
+                let runs = self.known_process(&metrics.instance.id) == Some(ProcessState::Running);
+                runs && !metrics.gauge_limits().is_empty()
+            });
+        }
+        let sampler = Arc::new(sampler);
         self.hosts.push(Arc::clone(&sampler));
-        self.tasks.spawn(sampler.sample_forever(prober.clone()));
+        self.view = Some(Arc::clone(&prober.view));
+        self.patience = prober.patience;
+        sampler
     }
 
     /// Starts to sample the role and health of instances.
     ///
     /// Call this after the hosts are watched: it covers the hosts to which `prober` is connected.
     pub fn watch_statuses(&mut self, prober: &Prober) {
+        // A viewer on a host may not read the logs.
+        let reads_logs = !matches!(self.current_state(), StateEvidence::OutOfReach(_));
         let connected = self
             .hosts
             .iter()
             .filter(|host| prober.connected_hosts.contains_key(&host.host));
-        for instance in connected.flat_map(|host| &host.instances) {
-            let sampler = Arc::new(StatusSampler::new(instance));
-            self.statuses.push(Arc::clone(&sampler));
-            self.tasks.spawn(sampler.sample_forever(prober.clone()));
+        for host in connected {
+            for instance in &host.instances {
+                let sampler = Arc::new(StatusSampler::new(instance, host, reads_logs));
+                self.statuses.push(Arc::clone(&sampler));
+                let process = self
+                    .known_process(&instance.id)
+                    .unwrap_or(ProcessState::Running);
+                match self.pace {
+                    Pace::Continuous => self.tasks.spawn(sampler.sample_forever(prober.clone())),
+                    Pace::Once(_) => self
+                        .tasks
+                        .spawn(sampler.sample_once(prober.clone(), process)),
+                };
+            }
+        }
+    }
+
+    /// Starts to sample the brokers of the service with topics, if its driver has a client.
+    pub fn watch_topic_service(
+        &mut self,
+        prober: &Prober,
+        service: &ServiceName,
+        action: &DriverAction,
+    ) {
+        let driver = prober.drivers.get(&action.driver);
+        if let Some(messaging) = driver.and_then(|driver| driver.messaging()) {
+            let request = prober.driver_request(&action.action, service, None);
+            let brokers = messaging.list_brokers(request);
+            let client = messaging.create_client(Arc::clone(request.dialer), &brokers);
+            self.watch_brokers(&client, &brokers);
         }
     }
 
     /// Starts to sample the topics and consumer groups of these brokers.
     pub fn watch_brokers(&mut self, client: &Arc<dyn MessageClient>, brokers: &[BrokerAddress]) {
+        self.client = Some(Arc::clone(client));
         for broker in brokers {
-            let sampler = Arc::new(BrokerSampler::new(broker));
+            let sampler = Arc::new(BrokerSampler::new(broker, &self.workloads));
             self.brokers.push(Arc::clone(&sampler));
-            self.tasks.spawn(sampler.sample_forever(Arc::clone(client)));
+
+            let (client, patience) = (Arc::clone(client), self.patience.max(1));
+            match (&self.pace, self.known_process(&broker.instance)) {
+                (Pace::Continuous, _) => _ = self.tasks.spawn(sampler.sample_forever(client)),
+                (Pace::Once(_), None | Some(ProcessState::Running)) => {
+                    (self.tasks)
+                        .spawn(async move { sampler.sample_once(&*client, patience).await });
+                }
+                (Pace::Once(_), Some(_)) => sampler
+                    .history
+                    .record_result(Err("it does not run".to_owned())),
+            }
         }
+    }
+
+    /// Waits for the first snapshot, and samples the brokers again if only that can tell whether a
+    /// group is beyond the end of a partition, or a consumer has stalled.
+    pub async fn conclusive_snapshot(&self) -> ClusterSnapshot {
+        let first = self.first_snapshot().await;
+        if first.has_undecided_consumer() {
+            tokio::time::sleep(MIN_STALL).await;
+        } else if !first.groups.iter().any(GroupSnapshot::may_be_beyond_end) {
+            return first;
+        }
+
+        if let Some(client) = &self.client {
+            let answering = self
+                .brokers
+                .iter()
+                .filter(|sampler| first.answering_brokers.contains(&sampler.broker.id));
+            join_all(answering.map(|sampler| sampler.sample_once(&**client, self.patience.max(1))))
+                .await;
+        }
+        self.snapshot()
+    }
+
+    /// Waits for the first sample of each host, and returns whether one has lost its power lately.
+    pub(crate) async fn has_power_outage(&self) -> bool {
+        while !self
+            .hosts
+            .iter()
+            .all(|host| host.history.has_samples_or_error(1))
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let mut windows = self
+            .hosts
+            .iter()
+            .filter_map(|host| host.history.current_window());
+        windows.any(|window| window.newest.board.outage.is_some())
     }
 
     /// Waits until every source has responded or failed once. Most rates are still unknown then.
@@ -280,20 +292,9 @@ impl Collector {
         self.snapshot_after(2).await
     }
 
-    /// Returns the first snapshot, or the second if a group seems to be beyond the end of a
-    /// partition.
-    pub async fn snapshot_of_groups(&self) -> ClusterSnapshot {
-        let first = self.first_snapshot().await;
-        if first.groups.iter().any(GroupSnapshot::may_be_beyond_end) {
-            self.snapshot_with_rates().await
-        } else {
-            first
-        }
-    }
-
     async fn snapshot_after(&self, count: usize) -> ClusterSnapshot {
         while !self.has_samples_or_errors(count) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.snapshot()
     }
@@ -327,16 +328,36 @@ impl Collector {
         let mut reports: Vec<HostReport> =
             self.hosts.iter().map(|host| report_host(host)).collect();
 
-        let instances = reports.iter_mut().flat_map(|report| &mut report.instances);
-        for instance in instances.filter(|instance| instance.is_running()) {
-            let sampler = self
-                .statuses
-                .iter()
-                .find(|sampler| sampler.instance.id == instance.id);
-            let window = sampler.and_then(|sampler| sampler.history.current_window());
-            instance.status = window.map(|window| InstanceStatus::clone(&window.newest));
+        for report in &mut reports {
+            if matches!(self.pace, Pace::Once(_)) {
+                report.host.usage_age = Duration::ZERO;
+            }
+            for instance in &mut report.instances {
+                self.add_status(instance);
+            }
         }
         reports
+    }
+
+    fn add_status(&self, instance: &mut InstanceSnapshot) {
+        if let Some(state) = self.known_process(&instance.id) {
+            instance.process = Some(ProcessUsage {
+                state,
+                ..instance.process.unwrap_or_default()
+            });
+        }
+        let mut samplers = self.statuses.iter();
+        let Some(sampler) = samplers.find(|sampler| sampler.instance.id == instance.id) else {
+            return;
+        };
+
+        let status = sampler
+            .history
+            .current_window()
+            .filter(|_| instance.is_running());
+        instance.status = status.map(|window| InstanceStatus::clone(&window.newest));
+        let diagnosis = sampler.diagnosis.current_window();
+        instance.diagnosis = diagnosis.and_then(|window| Option::clone(&window.newest));
     }
 
     /// Builds a snapshot from these host reports and the samples of the brokers.
@@ -348,6 +369,15 @@ impl Collector {
         let mut snapshot = ClusterSnapshot {
             topics: windows.build_topic_snapshots(),
             groups: windows.build_group_snapshots(),
+            consumers: windows.list_consumers(&self.workloads, self.brokers.len()),
+            answering_brokers: windows.answering,
+            has_unsampled_broker: !self
+                .brokers
+                .iter()
+                .all(|broker| broker.history.has_samples_or_error(1)),
+            view: self.view.clone(),
+            workloads: Arc::clone(&self.workloads),
+            state: self.current_state(),
             ..ClusterSnapshot::default()
         };
 
@@ -357,10 +387,15 @@ impl Collector {
             snapshot.missing.extend(report.missing);
         }
         let hosts = snapshot.hosts.iter();
-        let outages: Vec<_> = hosts
-            .filter_map(|host| Some((&host.name, host.usage.as_ref()?.board.outage?)))
+        let boards: Vec<_> = hosts
+            .filter_map(|host| Some((&host.name, &host.usage.as_ref()?.board)))
             .collect();
-        snapshot.power_cut = (self.view.as_ref()).and_then(|view| find_power_cut(view, &outages));
+        let live_view = snapshot
+            .state
+            .known()
+            .and_then(|state| state.live_view.as_ref());
+        let view = live_view.or(self.view.as_deref());
+        snapshot.power_cut = view.and_then(|view| find_power_cut(view, &boards));
         let hosts = snapshot.hosts.iter();
         let deadlines =
             hosts.filter_map(|host| Some((&host.name, &host.usage.as_ref()?.deadlines)));

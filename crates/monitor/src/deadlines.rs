@@ -11,7 +11,7 @@ use sdtd_model::format::shell::quote;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::security::CertificateSpec;
 use sdtd_model::units::{DAY, format_rough_duration};
-use sdtd_plan::BackupRecord;
+use sdtd_plan::{BackupRecord, UnfinishedRestores, parse_unfinished_restores};
 use sdtd_plan_model::ClusterView;
 
 /// The seconds before a certificate's expiry at which its alert fires. Let's Encrypt's clients
@@ -20,11 +20,14 @@ const EXPIRY_ALERT_PERIOD_S: u64 = 21 * DAY;
 /// The maximum number of certificates that are read from one host.
 const MAX_CERTIFICATES: usize = 256;
 
-/// What a host knows of backups and of its certificates.
+/// What a host knows of backups, of restores, and of its certificates.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct HostDeadlines {
     /// The host's record of backups; `None` if the cluster is not deployed there.
     pub backups: Option<BackupRecord>,
+    /// The restores that the host knows as unfinished.
+    #[serde(default, skip_serializing_if = "UnfinishedRestores::is_empty")]
+    pub restores: UnfinishedRestores,
     certificates: Vec<HostCertificate>,
 }
 
@@ -44,6 +47,7 @@ impl HostDeadlines {
             ("member", backups) => *backups = Some(BackupRecord::default()),
             ("last-backup", Some(record)) => record.last = value.parse().ok(),
             ("schedule", Some(record)) => record.schedule = value.parse().ok(),
+            ("restores", _) => self.restores = parse_unfinished_restores(value).unwrap_or_default(),
             ("certificate", _) => self.certificates.extend(parse_instance_certificate(value)),
             ("route", _) => self.certificates.extend(parse_route_certificate(value)),
             _ => {}
@@ -104,8 +108,9 @@ pub struct CertificateExpiry {
     /// The Unix time at which the certificate expires.
     pub expires_at: u64,
     /// The Unix time from which the certificate is an alert.
-    alert_at: u64,
-    pub(crate) host: Option<HostName>,
+    pub alert_at: u64,
+    /// The host that has the certificate; `None` for the authority.
+    pub host: Option<HostName>,
 }
 
 impl CertificateExpiry {
@@ -192,7 +197,6 @@ mod tests {
     use sdtd_testkit::ShellTest;
 
     use super::*;
-    use crate::alerts::list_certificate_alerts;
 
     const NOW: u64 = 1000 * DAY;
 
@@ -239,9 +243,11 @@ mod tests {
             assert_eq!(deadlines.backups, Some(expected));
             let host = "a".parse().unwrap();
             let certificates = list_certificates(None, [(&host, &deadlines)].into_iter());
-            let alerts = list_certificate_alerts(&certificates, NOW);
+            let expiring = certificates.iter().filter(|found| found.is_expiring(NOW));
             assert_eq!(
-                alerts.iter().map(|alert| &alert.cause).collect::<Vec<_>>(),
+                expiring
+                    .map(|found| found.describe(NOW))
+                    .collect::<Vec<_>>(),
                 [
                     "the certificate of the route to wiki expired 3 days ago",
                     "the certificate of db expires in 10 days",

@@ -1,10 +1,10 @@
-# Defines `print_deadlines`, which prints what the host knows of backups and certificates; deadlines.rs parses it. It
+# Defines `print_deadlines`, which prints what the host knows of backups, restores and certificates; deadlines.rs parses it. It
 # starts no process. The caller sets `state` to the cluster's state folder, and `units` to the names of the host's units.
 # shellcheck shell=sh disable=SC2154 # see above
 
 print_lines() { # prefix file
   [ -f "$2" ] || return 0
-  while IFS= read -r line; do printf 'deadline:%s %.4000s\n' "$1" "$line"; done <"$2"
+  while IFS= read -r line || [ -n "$line" ]; do printf 'deadline:%s %.60000s\n' "$1" "$line"; done <"$2"
 }
 
 print_deadlines() {
@@ -12,6 +12,7 @@ print_deadlines() {
   if [ -e "$state/record.json" ]; then
     echo 'deadline:member yes'
     print_lines last-backup "$state/last-backup"
+    print_lines restores "$state/restoring.json"
     print_lines schedule "$state/backup-schedule"
   fi
   for unit in $units; do

@@ -68,6 +68,8 @@ pub(crate) struct ProcessCounters {
     pub state: String,
     pub cpu: f64,
     pub pages: f64,
+    /// The bytes that it has sent to disks; 0 without the privilege to know.
+    pub written: f64,
 }
 
 /// The whitespace-separated fields of a line. A missing field reads as an empty string or 0.
@@ -166,6 +168,10 @@ impl HostCounters {
                 // Resident pages minus file-backed pages.
                 let process = self.processes.entry((*pid).to_owned()).or_default();
                 process.pages = fields.number_at(1) - fields.number_at(2);
+            }
+            (["proc", pid, "io"], "write_bytes:") => {
+                let process = self.processes.entry((*pid).to_owned()).or_default();
+                process.written = fields.number_at(1);
             }
 
             ([.., link, "speed"], _) => self.limit_link_speed(link, fields.number_at(0) * 1e6),

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use tracing::debug;
 
 use sdtd_catalog::hook_environment;
-use sdtd_host::{HostError, InteractiveScript, RemoteHost};
+use sdtd_host::{HostError, HostStatePaths, InteractiveScript, RemoteHost};
 use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
@@ -22,8 +22,8 @@ use sdtd_run::verify::Prober;
 use crate::board::board_function;
 use crate::deadlines::deadlines_function;
 use crate::host_counters::HostCounters;
-use crate::host_usage::HostUsage;
-use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
+use crate::host_usage::{HostUsage, ProcessState};
+use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, Silence, sampling_timer};
 use crate::service_metrics::MetricsSampler;
 
 /// The number of samples kept per host: one minute.
@@ -35,18 +35,10 @@ const FIRST_SAMPLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the script runs before the host terminates it; it is then restarted.
 const SCRIPT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// How the processes of a host's instances are found.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ProcessTracking {
-    /// An instance's processes are found through its systemd unit.
-    Systemd,
-    /// By PID files, as a local host does.
-    PidFiles,
-}
-
 /// A host with its instances, the script that samples it, and the samples so far.
 pub(crate) struct HostSampler {
     pub host: HostName,
+    pub paths: HostStatePaths,
     pub instances: Vec<InstanceView>,
     pub history: SampleHistory<HostUsage>,
     pub metrics: Vec<MetricsSampler>,
@@ -54,10 +46,9 @@ pub(crate) struct HostSampler {
 }
 
 impl HostSampler {
-    /// Creates the sampler of a host that keeps the cluster's lock in `state_folder`.
     pub fn new(
         host: &HostName,
-        state_folder: &str,
+        paths: &HostStatePaths,
         view: &ClusterView,
         role_metrics: &RoleMetrics,
     ) -> Self {
@@ -73,20 +64,45 @@ impl HostSampler {
             metrics.extend(specs.map(|spec| MetricsSampler::new(instance, spec)));
         }
 
-        let tracking = if view.roots.contains_key(host) {
-            ProcessTracking::PidFiles
-        } else {
-            ProcessTracking::Systemd
-        };
         Self {
             script: board_function(view, host)
                 + &deadlines_function(view, host)
-                + &build_sampling_script(&instances, state_folder, tracking),
+                + &build_sampling_script(&instances, paths),
+            paths: paths.clone(),
             host: host.clone(),
             instances,
             history: SampleHistory::new(HISTORY_LENGTH),
             metrics,
         }
+    }
+
+    /// Returns the state of an instance's processes; `None` while the host does not respond.
+    pub fn process_state(&self, instance: &InstanceView) -> Option<ProcessState> {
+        let window = self.history.current_window()?;
+        Some(window.newest.units.get(&instance.unit)?.state)
+    }
+
+    /// Takes one sample, which has no rates. The prober must be connected to the host.
+    pub async fn sample_once(self: Arc<Self>, prober: Prober) {
+        let limit = FIRST_SAMPLE_TIMEOUT * prober.patience;
+        let reading = async {
+            let script = format!("is_once=yes\n{}", self.script);
+            let mut counters = HostCounters::default();
+            let mut add_line = |line: &str| counters.add_line(line);
+            let remote = &prober.connected_hosts[&self.host];
+            match remote.run_script(&script, limit, &mut add_line).await {
+                Ok(Some(0)) => self.history.record_result(Ok(HostUsage::at(&counters))),
+                Ok(_) => (self.history).record_silence(Silence::Late, script_ended().to_string()),
+                Err(error) => self
+                    .history
+                    .record_silence(Silence::Late, error.to_string()),
+            }
+        };
+        let metrics = self
+            .metrics
+            .iter()
+            .map(|sampler| sampler.sample_once(&prober));
+        tokio::join!(reading, join_all(metrics));
     }
 
     /// Samples the host and its instances' metrics. The prober must be connected to the host.
@@ -96,12 +112,15 @@ impl HostSampler {
             .metrics
             .iter()
             .map(|sampler| sampler.sample_forever(&prober));
-        tokio::join!(self.sample_usage_forever(remote), join_all(metrics));
+        tokio::join!(
+            self.sample_usage_forever(remote, prober.patience),
+            join_all(metrics)
+        );
     }
 
-    async fn sample_usage_forever(&self, remote: &RemoteHost) {
+    async fn sample_usage_forever(&self, remote: &RemoteHost, patience: u32) {
         loop {
-            let Err(error) = self.sample_until_failure(remote).await;
+            let Err(error) = self.sample_until_failure(remote, patience).await;
             debug!(host = %self.host, %error, "sampling has stopped, starting again");
             self.history.record_host_error(&error);
             tokio::time::sleep(FAST_INTERVAL).await;
@@ -139,13 +158,14 @@ impl HostSampler {
     async fn sample_until_failure(
         &self,
         remote: &RemoteHost,
+        patience: u32,
     ) -> Result<std::convert::Infallible, HostError> {
         let script = remote
             .start_interactive_script(&self.script, SCRIPT_LIFETIME)
             .await?;
         let mut script = script.ok_or_else(script_ended)?;
         let mut previous = self
-            .mark_missing_if_late(read_counters(&mut script), FIRST_SAMPLE_TIMEOUT)
+            .mark_missing_if_late(read_counters(&mut script), FIRST_SAMPLE_TIMEOUT * patience)
             .await?;
 
         // Usage is the difference of two samples, so skip the timer's immediate first tick.
@@ -206,11 +226,8 @@ fn script_ended() -> HostError {
     HostError::Lost("the script that samples it has ended".to_owned())
 }
 
-fn build_sampling_script(
-    instances: &[InstanceView],
-    state_folder: &str,
-    tracking: ProcessTracking,
-) -> String {
+fn build_sampling_script(instances: &[InstanceView], paths: &HostStatePaths) -> String {
+    let state_folder = &paths.state;
     let units: Vec<&str> = instances
         .iter()
         .map(|instance| instance.unit.as_str())
@@ -227,10 +244,7 @@ fn build_sampling_script(
         folders.push(quote(state_folder));
     }
 
-    let has_pid_files = match tracking {
-        ProcessTracking::PidFiles => "yes",
-        ProcessTracking::Systemd => "",
-    };
+    let has_pid_files = if paths.pidfiles { "yes" } else { "" };
     format!(
         "units={} state={} has_pid_files={has_pid_files}\nset -- {}\n{}",
         quote(&units.join(" ")),

@@ -79,9 +79,32 @@ pub struct ProcessUsage {
     pub cpu_cores: f64,
     /// The anonymous memory of the processes.
     pub memory_bytes: u64,
+    /// What the processes have written to disks since their start; 0 if that is unknown.
+    #[serde(default)]
+    pub written_bytes: u64,
 }
 
 impl HostUsage {
+    /// Returns what a single sample shows. All rates are 0.
+    pub(crate) fn at(counters: &HostCounters) -> Self {
+        let units = counters.units.iter();
+        Self {
+            cores: counters.cpu_count,
+            memory_used_bytes: (counters.memory_total - counters.memory_available) as u64,
+            memory_total_bytes: counters.memory_total as u64,
+            disk_free_bytes: counters.disk_free.map(|bytes| bytes as u64),
+            disk_size_bytes: counters.disk_size as u64,
+            is_locked: (counters.lock_age).is_some_and(|age| age <= LEASE_SECONDS as f64),
+            temperature_c: counters.temperature_c,
+            board: counters.board.clone(),
+            deadlines: counters.deadlines.clone(),
+            units: units
+                .map(|(unit, pids)| (unit.clone(), sum_processes(pids, counters, counters)))
+                .collect(),
+            ..Self::default()
+        }
+    }
+
     /// Computes the usage between two samples; `None` unless `after` is later.
     pub(crate) fn between(before: &HostCounters, after: &HostCounters) -> Option<Self> {
         let seconds = Some(after.uptime - before.uptime).filter(|seconds| *seconds > 0.0)?;
@@ -89,18 +112,7 @@ impl HostUsage {
         let mut usage = Self {
             cpu: (after.cpu_busy - before.cpu_busy) / cpu_seconds,
             nice_cpu: (after.cpu_nice - before.cpu_nice) / cpu_seconds,
-            cores: after.cpu_count,
-            memory_used_bytes: (after.memory_total - after.memory_available) as u64,
-            memory_total_bytes: after.memory_total as u64,
-            disk_free_bytes: after.disk_free.map(|bytes| bytes as u64),
-            disk_size_bytes: after.disk_size as u64,
-            is_locked: after
-                .lock_age
-                .is_some_and(|age| age <= LEASE_SECONDS as f64),
-            temperature_c: after.temperature_c,
-            board: after.board,
-            deadlines: after.deadlines.clone(),
-            ..Self::default()
+            ..Self::at(after)
         };
 
         // A container with a quota is at its limit long before the machine's cores are.
@@ -166,6 +178,7 @@ fn data_disks(counters: &HostCounters) -> impl Iterator<Item = (&(u64, u64), &Di
 }
 
 fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -> ProcessUsage {
+    let seconds = (after.uptime - before.uptime).max(f64::EPSILON);
     let mut sum = ProcessUsage::default();
     for pid in pids {
         // In proc(5), the state `Z` is a zombie, and `T` is stopped by a signal.
@@ -178,7 +191,8 @@ fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -
         };
 
         let earlier = before.processes.get(pid).unwrap_or(process);
-        sum.cpu_cores += (process.cpu - earlier.cpu).max(0.0) / (after.uptime - before.uptime);
+        sum.cpu_cores += (process.cpu - earlier.cpu).max(0.0) / seconds;
+        sum.written_bytes += process.written as u64;
         sum.memory_bytes += (process.pages * after.page_size) as u64;
         sum.state = if process.state == "T" || sum.state == ProcessState::Frozen {
             ProcessState::Frozen

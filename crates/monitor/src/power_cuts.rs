@@ -10,9 +10,9 @@ use jiff::tz::TimeZone;
 
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan_model::ClusterView;
+use sdtd_plan_model::{ClusterView, InstanceView};
 
-use crate::board::HostOutage;
+use crate::board::{BoardSigns, HostOutage};
 
 /// The seconds by which the clocks of hosts may differ.
 const MAX_CLOCK_SKEW_S: u64 = 2;
@@ -34,8 +34,19 @@ pub struct PowerCut {
 /// were without power at the same time.
 pub(crate) fn find_power_cut(
     view: &ClusterView,
-    outages: &[(&HostName, HostOutage)],
+    boards: &[(&HostName, &BoardSigns)],
 ) -> Option<PowerCut> {
+    let outages = boards
+        .iter()
+        .filter_map(|(host, board)| Some((*host, board.outage?)));
+    let outages: Vec<(&HostName, HostOutage)> = outages.collect();
+    let existed = |member: &&InstanceView| {
+        let mut boards = boards.iter();
+        !boards.any(|(host, board)| {
+            **host == member.id.host && board.newer_units.contains(&member.unit)
+        })
+    };
+
     // Overlapping intervals all contain the start of one of them, so only starts need testing.
     let at = |time: u64| {
         let includes = move |outage: &HostOutage| {
@@ -54,7 +65,7 @@ pub(crate) fn find_power_cut(
     let mut lossy = BTreeSet::new();
     let mut durable = BTreeSet::new();
     for role in &view.roles {
-        let members: Vec<_> = view.members_of_role(&role.role).collect();
+        let members: Vec<_> = view.members_of_role(&role.role).filter(existed).collect();
         let affected = members
             .iter()
             .filter(|member| hosts.contains(&member.id.host));
@@ -83,9 +94,8 @@ pub(crate) fn find_power_cut(
     let durable: Vec<&str> = durable.difference(&lossy).copied().collect();
     if !durable.is_empty() {
         let names = durable.join(", ");
-        losses.push(format!(
-            "set to sync each write before confirming it: {names}"
-        ));
+        let verb = if durable.len() == 1 { "has" } else { "have" };
+        losses.push(format!("{names} {verb} lost nothing"));
     }
 
     let names = join_first(hosts.iter().map(ToString::to_string), MAX_NAMED_HOSTS, ", ");
@@ -117,7 +127,7 @@ mod tests {
     fn view(loss: &str) -> ClusterView {
         let member = |id: String| {
             json!({ "id": id, "address": "", "local_address": "", "ports": {}, "version": "",
-                "unit": "", "log": "", "hooks": "", "env": {} })
+                "unit": id.split('.').next(), "log": "", "hooks": "", "env": {} })
         };
         let role = |service: &str, loss: &str| {
             json!({ "role": { "service": service, "role": "node" }, "status": {}, "verify": [],
@@ -131,16 +141,34 @@ mod tests {
         .unwrap()
     }
 
-    fn find(loss: &str, outages: &[(&str, u64, u64)]) -> Option<PowerCut> {
-        let names: Vec<HostName> = outages
-            .iter()
-            .map(|outage| outage.0.parse().unwrap())
-            .collect();
-        let times = outages.iter().map(|&(_, last_write, back_at)| HostOutage {
-            last_write,
-            back_at,
+    /// Finds the cut with these outages: a host, two times, and a unit that was installed later.
+    fn find_in(
+        view: &ClusterView,
+        outages: &[(&str, u64, u64)],
+        newer_unit: &str,
+    ) -> Option<PowerCut> {
+        let boards = outages.iter().map(|(host, last_write, back_at)| {
+            let mut board = BoardSigns::default();
+            board.add_line(&format!("power-cut {last_write} {back_at}"));
+            board.add_line(&format!("newer-unit {newer_unit}"));
+            (host.parse().unwrap(), board)
         });
-        find_power_cut(&view(loss), &names.iter().zip(times).collect::<Vec<_>>())
+        let boards: Vec<(HostName, BoardSigns)> = boards.collect();
+        find_power_cut(
+            view,
+            &Vec::from_iter(boards.iter().map(|(host, board)| (host, board))),
+        )
+    }
+
+    fn find(loss: &str, outages: &[(&str, u64, u64)]) -> Option<PowerCut> {
+        find_in(&view(loss), outages, "none")
+    }
+
+    #[test]
+    fn a_service_that_was_installed_after_the_cut_has_lost_nothing() {
+        let outages = [("h1", 100, 150), ("h2", 100, 150), ("h3", 100, 150)];
+        let cut = find_in(&view("the last seconds"), &outages, "log").unwrap();
+        assert!(!cut.description.contains("log"), "{cut:?}");
     }
 
     #[test]
@@ -165,21 +193,20 @@ mod tests {
     fn a_cut_of_most_hosts_is_reported_even_without_loss() {
         let outages = [("h3", 100, 150), ("h4", 90, 160), ("h5", 101, 140)];
         let cut = find("the last seconds", &outages).unwrap();
-        assert!(cut.description.ends_with("confirming it: ring"), "{cut:?}");
+        assert!(
+            cut.description.ends_with("; ring has lost nothing"),
+            "{cut:?}"
+        );
     }
 
     #[test]
     fn a_cut_of_one_host_is_reported_for_data_with_one_replica() {
         let mut view = view("the last seconds");
-        let host = "h2".parse().unwrap();
-        let outage = HostOutage {
-            last_write: 100,
-            back_at: 150,
-        };
-        assert_eq!(find_power_cut(&view, &[(&host, outage)]), None);
+        let outages = [("h2", 100, 150)];
+        assert_eq!(find_in(&view, &outages, "none"), None);
 
         view.roles[1].single_cut_loss = "messages of t".to_owned();
-        let cut = find_power_cut(&view, &[(&host, outage)]).unwrap();
+        let cut = find_in(&view, &outages, "none").unwrap();
         assert!(cut.description.ends_with("log may have lost messages of t"));
     }
 }

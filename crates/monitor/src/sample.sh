@@ -1,4 +1,5 @@
-# Prints the host's counters once per line of stdin; host_counters.rs parses them. Each sample forks
+# Prints the host's counters once per line of stdin, or just once if `is_once` is set;
+# host_counters.rs parses them. Each sample forks
 # one process.
 # The caller defines `print_board` and `print_deadlines`, sets `units`, `state` and `has_pid_files`, and passes the
 # absolute paths of the data folders as arguments.
@@ -6,7 +7,8 @@
 exec 2>/dev/null
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 cgroups=/sys/fs/cgroup
-page_size=$(getconf PAGESIZE || echo 4096)
+page_size=4096
+[ -n "$is_once" ] || page_size=$(getconf PAGESIZE || echo 4096)
 
 # Sets `pids` to the processes of a unit.
 find_processes() {
@@ -22,8 +24,9 @@ find_processes() {
 
 # Prints the slowly changing values: the data folders' devices and free space, and link speeds.
 describe_devices() {
-  stat -L -c 'device:%d' "$@"
   stat -f -c 'free:%a %S %b' "$@"
+  if [ -n "$is_once" ]; then return; fi
+  stat -L -c 'device:%d' "$@"
   grep -H '' /sys/class/net/*/speed
   tc qdisc show
 }
@@ -36,7 +39,7 @@ for folder; do
 done
 
 count=0
-while read -r _; do
+while [ -n "$is_once" ] || read -r _; do
   if [ $((count % 10)) = 0 ]; then devices=$(describe_devices "$@"); fi
   if [ $((count % 30)) = 0 ]; then board=$(print_board); fi
   if [ $((count % 5)) = 0 ]; then deadlines=$(print_deadlines); fi
@@ -50,10 +53,11 @@ while read -r _; do
     find_processes "$unit"
     lines="$lines
 unit:$unit $pids"
-    for pid in $pids; do files="$files /proc/$pid/stat /proc/$pid/statm"; done
+    for pid in $pids; do files="$files /proc/$pid/stat /proc/$pid/statm /proc/$pid/io"; done
   done
-  counters=$(grep -Hv '^intr' /proc/uptime /proc/stat /proc/meminfo /proc/diskstats \
+  counters=$(grep -Hv -e '^intr' -e '^[rw]char' -e '^sysc' /proc/uptime /proc/stat /proc/meminfo /proc/diskstats \
     /proc/net/dev /sys/class/thermal/thermal_zone0/temp $cgroups/cpu.max $cgroups/cpu.stat \
     $cgroups/cpu/cpu.cfs_quota_us $cgroups/cpu/cpu.cfs_period_us $cgroups/cpuacct/cpuacct.usage $files)
   printf '%s\n' "page:$page_size" "$devices" "$board" "$deadlines" "$lines" "$counters" end
+  if [ -n "$is_once" ]; then break; fi
 done

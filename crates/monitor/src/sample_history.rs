@@ -34,15 +34,28 @@ pub struct MissingSource {
     pub cause: String,
     /// The seconds since the source's last response; `None` if it has never responded.
     pub silent_for_s: Option<u64>,
-    /// Whether the source is a host that responds, but on which SSH authentication or sudo fails.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_refusal: bool,
+    /// What the failure says about the source.
+    #[serde(default)]
+    pub silence: Silence,
+}
+
+/// Why a source gives no sample.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Silence {
+    /// It can't be reached, or has failed.
+    #[default]
+    Outage,
+    /// It is a host that responds, but on which SSH authentication or sudo fails.
+    Refusal,
+    /// It is a host that has just responded to another request.
+    Late,
 }
 
 impl fmt::Display for MissingSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.silent_for_s {
-            _ if self.is_refusal => write!(f, "{}: {}", self.source, self.cause),
+            _ if self.silence == Silence::Refusal => write!(f, "{}: {}", self.source, self.cause),
             Some(seconds) => write!(
                 f,
                 "{} has not answered for {seconds} s: {}",
@@ -74,7 +87,7 @@ impl<T> SampleWindow<T> {
 struct HistoryContent<T> {
     samples: VecDeque<(Instant, Arc<T>)>,
     error: Option<String>,
-    is_refusal: bool,
+    silence: Silence,
 }
 
 /// A ring buffer with the last samples of a source, which one task fills while others read it.
@@ -91,7 +104,7 @@ impl<T> SampleHistory<T> {
             content: Mutex::new(HistoryContent {
                 samples: VecDeque::new(),
                 error: None,
-                is_refusal: false,
+                silence: Silence::Outage,
             }),
         }
     }
@@ -99,7 +112,7 @@ impl<T> SampleHistory<T> {
     /// Adds a sample. An error marks the source as failing until its next sample.
     pub fn record_result(&self, result: Result<T, String>) {
         let mut content = self.lock();
-        content.is_refusal = false;
+        content.silence = Silence::Outage;
         match result {
             Ok(sample) => {
                 content.error = None;
@@ -117,9 +130,18 @@ impl<T> SampleHistory<T> {
 
     /// Marks a host as failing until its next sample.
     pub fn record_host_error(&self, error: &HostError) {
+        let silence = if error.is_out_of_reach() {
+            Silence::Outage
+        } else {
+            Silence::Refusal
+        };
+        self.record_silence(silence, error.to_string());
+    }
+
+    /// Marks the source as failing until its next sample.
+    pub fn record_silence(&self, silence: Silence, cause: String) {
         let mut content = self.lock();
-        content.error = Some(error.to_string());
-        content.is_refusal = !error.is_out_of_reach();
+        (content.error, content.silence) = (Some(cause), silence);
     }
 
     /// Returns the oldest and the newest sample; `None` if there is none or the source is failing.
@@ -161,7 +183,7 @@ impl<T> SampleHistory<T> {
             cause: content.error.clone()?,
             source: name.to_string(),
             silent_for_s: content.samples.back().map(|(at, _)| at.elapsed().as_secs()),
-            is_refusal: content.is_refusal,
+            silence: content.silence,
         })
     }
 

@@ -44,15 +44,19 @@ impl MetricsSampler {
         let mut timer = sampling_timer(SLOW_INTERVAL);
         loop {
             timer.tick().await;
-            let answer = prober
-                .probe_instance(&self.spec.probe, &self.instance)
-                .await;
-            let sample = match answer {
-                ProbeAnswer::Yes(text) => extract_metrics(&self.spec, &text.unwrap_or_default()),
-                ProbeAnswer::NotYet(cause) | ProbeAnswer::Broken(cause) => Err(cause),
-            };
-            self.history.record_result(sample);
+            self.sample_once(prober).await;
         }
+    }
+
+    pub async fn sample_once(&self, prober: &Prober) {
+        let sample = match prober
+            .probe_instance(&self.spec.probe, &self.instance)
+            .await
+        {
+            ProbeAnswer::Yes(text) => extract_metrics(&self.spec, &text.unwrap_or_default()),
+            ProbeAnswer::NotYet(cause) | ProbeAnswer::Broken(cause) => Err(cause),
+        };
+        self.history.record_result(sample);
     }
 
     /// Returns the alert thresholds of the gauges, by name.

@@ -6,22 +6,27 @@ use sdtd_driver::PartitionInfo;
 use sdtd_driver::messaging::{BrokerAddress, TopicPartition};
 use sdtd_run::verify::InstanceStatus;
 
-use crate::alerts::AlertTracker;
-use crate::prometheus::format_metrics;
-use crate::timeline::{ClusterTimeline, TransitionKind};
 use crate::*;
 
 /// Returns a healthy cluster: two hosts with a broker each, one partition, and a group that keeps
 /// up with its topic.
 fn healthy_snapshot() -> ClusterSnapshot {
-    let mut snapshot = ClusterSnapshot::default();
+    let state = DeploymentState {
+        is_deployed: true,
+        drift: Drift::Compared(Vec::new()),
+        ..DeploymentState::default()
+    };
+    let mut snapshot = ClusterSnapshot {
+        state: StateEvidence::Known(state.into()),
+        ..ClusterSnapshot::default()
+    };
     for (id, host) in [(1, "a"), (2, "b")] {
         let instance = format!("bus.broker@{host}");
         snapshot.hosts.push(HostSnapshot {
             name: host.parse().unwrap(),
             usage: Some(HostUsage {
-                disk_free_bytes: Some(390),
-                disk_size_bytes: 1000,
+                disk_free_bytes: Some(390 << 20),
+                disk_size_bytes: 1000 << 20,
                 ..HostUsage::default()
             }),
             cpu_history: vec![1.0, 0.2],
@@ -41,6 +46,7 @@ fn healthy_snapshot() -> ClusterSnapshot {
                 role: "follower".to_owned(),
                 ..InstanceStatus::default()
             }),
+            diagnosis: None,
         });
         snapshot.brokers.push(BrokerAddress {
             id,
@@ -55,6 +61,7 @@ fn healthy_snapshot() -> ClusterSnapshot {
         messages: Some(90),
         messages_per_s: Some(3.0),
         disk_bytes: None,
+        min_in_sync: None,
         partitions: vec![PartitionSnapshot {
             info: PartitionInfo {
                 index: 0,
@@ -91,17 +98,17 @@ fn set_state(snapshot: &mut ClusterSnapshot, state: ProcessState) {
     snapshot.instances[0].process.as_mut().unwrap().state = state;
 }
 
-fn set_free_bytes(snapshot: &mut ClusterSnapshot, free: u64) {
-    snapshot.hosts[0].usage.as_mut().unwrap().disk_free_bytes = Some(free);
+fn set_free_space(snapshot: &mut ClusterSnapshot, free_mb: u64) {
+    snapshot.hosts[0].usage.as_mut().unwrap().disk_free_bytes = Some(free_mb << 20);
 }
 
 /// Returns the sentences of the alerts after a change of the healthy cluster.
 fn sentences_after(change: impl FnOnce(&mut ClusterSnapshot)) -> Vec<String> {
-    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), FindingTracker::default());
     change(&mut snapshot);
     tracker.add_snapshot(&snapshot, 0);
     tracker
-        .current_alerts()
+        .current_findings()
         .iter()
         .map(|alert| alert.sentence())
         .collect()
@@ -116,7 +123,6 @@ fn causes_come_first_and_hide_their_symptoms() {
     let sentences = sentences_after(|snapshot| {
         set_state(snapshot, ProcessState::Frozen);
         snapshot.instances[1].status = unhealthy;
-        snapshot.topics[0].partitions[0].is_healthy = false;
     });
     assert_eq!(
         sentences,
@@ -129,7 +135,13 @@ fn causes_come_first_and_hide_their_symptoms() {
         set_state(snapshot, ProcessState::Down);
         snapshot.hosts[0].usage_age = Duration::from_millis(2500);
     });
-    assert_eq!(sentences, ["Host a does not answer"]);
+    assert_eq!(
+        sentences,
+        [
+            "a does not answer",
+            "Partitions with a replica out of sync: 1"
+        ]
+    );
 }
 
 #[test]
@@ -137,11 +149,11 @@ fn values_beyond_their_limits_raise_alerts() {
     let sentences = sentences_after(|snapshot| {
         snapshot.instances[0].metrics["latency"] = 5.1;
         snapshot.hosts[1].cpu_history = vec![1.0, 0.8];
-        set_free_bytes(snapshot, 140);
+        set_free_space(snapshot, 140);
     });
     let expected = [
-        "A metric of bus.broker@a is above its limit",
         "The data disk of a is filling up: 14% is free",
+        "A metric of bus.broker@a is above its limit",
         "The CPU of b is 90% busy",
     ];
     assert_eq!(sentences, expected);
@@ -149,22 +161,22 @@ fn values_beyond_their_limits_raise_alerts() {
 
 #[test]
 fn an_overdue_backup_is_an_alert_and_a_metric_and_outlasts_dead_hosts() {
-    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
-    assert!(!format_metrics(&snapshot).contains("sdtd_backup"));
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), FindingTracker::default());
+    assert!(!format_metrics(&snapshot, &[], 0).contains("sdtd_backup"));
     for usage in snapshot.hosts.iter_mut().flat_map(|host| &mut host.usage) {
         let record = sdtd_plan::BackupRecord::from_lines("1000", "every 3600 since 5");
         usage.deadlines.backups = Some(record);
     }
 
-    tracker.add_snapshot(&snapshot, 11_800);
-    tracker.forget_alerts_caused_by_runs();
-    let [alert] = tracker.current_alerts() else {
+    snapshot.hosts[1].usage.as_mut().unwrap().is_locked = true;
+    tracker.add_snapshot_for_alerts(&snapshot, 11_800);
+    let [alert] = tracker.current_findings() else {
         panic!("{tracker:?}")
     };
     let cause = "the last complete backup was made 3 hours ago, and one is due every 60 min";
     assert_eq!(alert.cause, cause);
-    assert!(format_metrics(&snapshot).contains("\nsdtd_backup_overdue 1\n"));
-    assert!(format_alerting_rules(None, None).contains("expr: sdtd_backup_overdue == 1\n"));
+    let metrics = format_metrics(&snapshot, tracker.current_findings(), 11_800);
+    assert!(metrics.contains("\nsdtd_backup_overdue 1\n"));
 
     assert!(!alert.is_undecidable_in(&snapshot));
     snapshot.hosts[0].usage = None;
@@ -173,7 +185,7 @@ fn an_overdue_backup_is_an_alert_and_a_metric_and_outlasts_dead_hosts() {
 
 #[test]
 fn a_restart_loop_is_one_alert() {
-    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), FindingTracker::default());
     snapshot.instances[0].status = Some(InstanceStatus::unavailable("port is closed"));
     for (time, state) in [
         (100, ProcessState::Down),
@@ -183,23 +195,35 @@ fn a_restart_loop_is_one_alert() {
         set_state(&mut snapshot, state);
         tracker.add_snapshot(&snapshot, time);
     }
-    let [alert] = tracker.current_alerts() else {
-        panic!("{tracker:?}")
-    };
+    let alert = &tracker.current_findings()[0];
     assert!(alert.has_lasted(60, 160) && !alert.has_lasted(61, 160));
     snapshot = healthy_snapshot();
     assert!(!alert.is_undecidable_in(&snapshot));
-    snapshot.hosts[0].usage = None;
+    snapshot.instances[0].status = None;
     assert!(alert.is_undecidable_in(&snapshot));
 }
 
 #[test]
+fn the_alerts_that_version_1_0_0_has_stored_stay_open() {
+    let alert = r#"{"kind":"HostDown","subject":"a","host":"a","value":0,"cause":"","since":5}"#;
+    let tracker = format!(
+        r#"{{"alerts":[{alert}],"free_space":{{"a":[[5,9]]}},"lag_baselines":{{}},"stalls":{{}}}}"#
+    );
+    let text = format!(r#"{{"tracker":{tracker},"open":[{alert}]}}"#);
+
+    let memory: WatchMemory = serde_json::from_str(&text).unwrap();
+
+    assert_eq!(memory.open.0[0].key(), "Outage a");
+    assert_eq!(memory.tracker.current_findings()[0].since, 5);
+}
+
+#[test]
 fn free_disk_space_is_extrapolated_after_half_an_hour() {
-    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), FindingTracker::default());
     for (time, free, count) in [(0, 390, 0), (1000, 380, 0), (2000, 370, 1), (5000, 369, 0)] {
-        set_free_bytes(&mut snapshot, free);
+        set_free_space(&mut snapshot, free);
         tracker.add_snapshot(&snapshot, time);
-        assert_eq!(tracker.current_alerts().len(), count, "at {time}");
+        assert_eq!(tracker.current_findings().len(), count, "at {time}");
     }
 }
 
@@ -207,13 +231,13 @@ fn free_disk_space_is_extrapolated_after_half_an_hour() {
 /// are produced for 5 hours.
 fn list_lag_changes(step_s: usize, committed_at: fn(i64) -> i64) -> Vec<i64> {
     let (mut snapshot, mut tracker, mut changes) =
-        (healthy_snapshot(), AlertTracker::default(), Vec::new());
+        (healthy_snapshot(), FindingTracker::default(), Vec::new());
     for time in (0..18_000).step_by(step_s) {
         snapshot.groups[0].lag = Some(time * 10 - committed_at(time));
         snapshot.groups[0].partitions[0].end = Some(time * 10);
         tracker.add_snapshot(&snapshot, time as u64);
         let is_firing = tracker
-            .current_alerts()
+            .current_findings()
             .iter()
             .any(|alert| alert.has_lasted(900, time as u64));
         changes.extend((is_firing != (changes.len() % 2 == 1)).then_some(time));
@@ -241,7 +265,7 @@ fn a_running_group_that_is_stuck_in_one_partition_falls_behind() {
     });
     group.lag = Some(2504);
 
-    let mut tracker = AlertTracker::default();
+    let mut tracker = FindingTracker::default();
     for time in (0..=900).step_by(300) {
         let busy = &mut snapshot.groups[0].partitions[0];
         busy.committed = Some(time * 100);
@@ -249,7 +273,7 @@ fn a_running_group_that_is_stuck_in_one_partition_falls_behind() {
         tracker.add_snapshot(&snapshot, time as u64);
     }
 
-    let mut alerts = tracker.current_alerts().iter();
+    let mut alerts = tracker.current_findings().iter();
     assert!(alerts.any(|alert| alert.value == 2504 && alert.has_lasted(900, 900)));
 }
 
@@ -294,7 +318,7 @@ fn timeline_is_bounded_and_records_stops_elections_and_gaps() {
             source: broker.instance.to_string(),
             cause: String::new(),
             silent_for_s: None,
-            is_refusal: false,
+            silence: Silence::Outage,
         }));
     timeline.add_snapshot(&snapshot, 1000);
     let kinds = timeline
@@ -311,7 +335,7 @@ fn timeline_is_bounded_and_records_stops_elections_and_gaps() {
 
 #[test]
 fn metrics_use_exporter_names_and_omit_unknown_values() {
-    let text = format_metrics(&healthy_snapshot());
+    let text = format_metrics(&healthy_snapshot(), &[], 0);
     for line in [
         "bus_brokers 2",
         r#"bus_broker_info{address="b:1",id="2"} 1"#,

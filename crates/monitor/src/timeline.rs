@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use sdtd_model::id::InstanceId;
 
-use crate::collector::{ClusterSnapshot, InstanceSnapshot};
+use crate::cluster_snapshot::{ClusterSnapshot, InstanceSnapshot};
 use crate::host_usage::{HostUsage, ProcessState};
 
 /// The number of points that are kept.

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use sdtd_driver::messaging::{
-    BrokerSample, ConsumerGroup, GroupMember, PartitionOffsets, TopicPartition,
-};
+use sdtd_driver::messaging::{ConsumerGroup, GroupMember, PartitionOffsets, TopicPartition};
 use sdtd_driver::{PartitionInfo, TopicInfo};
+use sdtd_plan::{Subscription, Workloads};
 
-use crate::broker_sampler::BrokerSampler;
+use crate::broker_sampler::{BrokerSampler, FullSample};
+use crate::consumer_progress::{Progress, find_progress};
 use crate::sample_history::SampleWindow;
 
 /// The apparent lag of a consumer that keeps up, in seconds of new messages. Most consumers commit
@@ -39,6 +39,25 @@ pub struct TopicSnapshot {
     pub disk_bytes: Option<u64>,
     /// The topic's partitions.
     pub partitions: Vec<PartitionSnapshot>,
+    /// The replicas that must be in sync for a write; only known while a replica is missing.
+    #[serde(skip)]
+    pub min_in_sync: Option<usize>,
+}
+
+impl TopicSnapshot {
+    /// Returns the topic as its driver describes it, without its settings.
+    pub(crate) fn to_info(&self) -> TopicInfo {
+        let partitions = self.partitions.iter().map(|partition| &partition.info);
+        TopicInfo {
+            name: self.name.clone(),
+            internal: self.is_internal,
+            replication: (partitions.clone().map(|info| info.replicas.len()).max()).unwrap_or(0),
+            config: BTreeMap::new(),
+            min_in_sync: self.min_in_sync,
+            max_batch_bytes: None,
+            partitions: partitions.cloned().collect(),
+        }
+    }
 }
 
 /// A partition with its health, its stored offsets and its rate of new messages.
@@ -120,9 +139,9 @@ impl GroupSnapshot {
 
 /// The recent samples of all responding brokers.
 pub(crate) struct BrokerWindows {
-    answering: BTreeSet<i32>,
+    pub answering: BTreeSet<i32>,
     /// The full samples, newest first, so that the newest wins where two brokers disagree.
-    full: Vec<SampleWindow<BrokerSample>>,
+    full: Vec<SampleWindow<FullSample>>,
     end_offsets: Vec<SampleWindow<PartitionOffsets>>,
 }
 
@@ -177,6 +196,7 @@ impl BrokerWindows {
         TopicSnapshot {
             name: topic.name.clone(),
             is_internal: topic.internal,
+            min_in_sync: topic.min_in_sync,
             messages: partitions
                 .iter()
                 .map(|partition| {
@@ -223,6 +243,20 @@ impl BrokerWindows {
         }
     }
 
+    /// Returns the progress of each consumer that the responding ones of `broker_count` brokers show.
+    pub fn list_consumers(
+        &self,
+        workloads: &Workloads,
+        broker_count: usize,
+    ) -> Vec<(Subscription, Progress)> {
+        let consumers = workloads.subscriptions.iter().filter_map(|subscription| {
+            let progress =
+                find_progress(&self.full, self.full.len() == broker_count, subscription)?;
+            Some((subscription.clone(), progress))
+        });
+        consumers.collect()
+    }
+
     /// Returns the groups of all responding coordinators, sorted by name.
     pub fn build_group_snapshots(&self) -> Vec<GroupSnapshot> {
         let mut groups = BTreeMap::new();
@@ -241,7 +275,7 @@ impl BrokerWindows {
     fn group_snapshot(
         &self,
         group: &ConsumerGroup,
-        coordinator: &SampleWindow<BrokerSample>,
+        coordinator: &SampleWindow<FullSample>,
         earlier_groups: &BTreeMap<&str, &ConsumerGroup>,
     ) -> GroupSnapshot {
         let earlier = earlier_groups.get(group.name.as_str());
@@ -359,6 +393,8 @@ fn list_partitions_of(group: &ConsumerGroup, topics: &[TopicInfo]) -> BTreeSet<T
 
 #[cfg(test)]
 mod tests {
+    use sdtd_driver::messaging::BrokerSample;
+
     use super::*;
 
     /// Returns a group with one member in the partitions 0 and 1, from two samples 5 seconds apart.
@@ -371,16 +407,14 @@ mod tests {
             address: String::new(),
             partitions: ids.to_vec(),
         };
-        group_of_samples(samples.map(|(committed, ends)| {
-            Arc::new(BrokerSample {
-                offsets: ids.iter().cloned().zip(ends.map(|end| 0..end)).collect(),
-                groups: vec![ConsumerGroup {
-                    members: vec![member.clone()],
-                    committed: [(ids[0].clone(), committed)].into(),
-                    ..ConsumerGroup::default()
-                }],
-                ..BrokerSample::default()
-            })
+        group_of_samples(samples.map(|(committed, ends)| BrokerSample {
+            offsets: ids.iter().cloned().zip(ends.map(|end| 0..end)).collect(),
+            groups: vec![ConsumerGroup {
+                members: vec![member.clone()],
+                committed: [(ids[0].clone(), committed)].into(),
+                ..ConsumerGroup::default()
+            }],
+            ..BrokerSample::default()
         }))
     }
 
@@ -404,23 +438,28 @@ mod tests {
     fn group_after(committed: i64, stored: Option<Range<i64>>) -> GroupSnapshot {
         let id = TopicPartition::new("clicks", 0);
         group_of_samples(
-            [(100, Some(0..1000)), (committed, stored)].map(|(committed, stored)| {
-                Arc::new(BrokerSample {
-                    offsets: stored
-                        .map(|range| (id.clone(), range))
-                        .into_iter()
-                        .collect(),
-                    groups: vec![ConsumerGroup {
-                        committed: [(id.clone(), committed)].into(),
-                        ..ConsumerGroup::default()
-                    }],
-                    ..BrokerSample::default()
-                })
+            [(100, Some(0..1000)), (committed, stored)].map(|(committed, stored)| BrokerSample {
+                offsets: stored
+                    .map(|range| (id.clone(), range))
+                    .into_iter()
+                    .collect(),
+                groups: vec![ConsumerGroup {
+                    committed: [(id.clone(), committed)].into(),
+                    ..ConsumerGroup::default()
+                }],
+                ..BrokerSample::default()
             }),
         )
     }
 
-    fn group_of_samples([oldest, newest]: [Arc<BrokerSample>; 2]) -> GroupSnapshot {
+    fn group_of_samples(samples: [BrokerSample; 2]) -> GroupSnapshot {
+        let [oldest, newest] = samples.map(|sample| {
+            let first_recent = PartitionOffsets::new();
+            Arc::new(FullSample {
+                sample,
+                first_recent,
+            })
+        });
         let window = SampleWindow {
             oldest,
             newest,

@@ -156,15 +156,6 @@ pub struct JobReport {
 }
 
 impl JobReport {
-    /// Whether the job should be working but is not. A stop is deliberate, so it is not a fault.
-    #[must_use]
-    pub fn is_faulty(&self) -> bool {
-        !matches!(
-            self.status.state,
-            JobState::Running | JobState::Finished | JobState::Stopped
-        )
-    }
-
     /// Returns the root cause of the job's failure, or else a short summary of its state.
     #[must_use]
     pub fn description(&self) -> &str {

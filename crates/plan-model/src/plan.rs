@@ -696,6 +696,9 @@ pub struct RoleView {
     pub role: RoleRef,
     /// How its members report whether they are the leader, if they are a static quorum.
     pub quorum: Option<QuorumStateSpec>,
+    /// Whether the role only works while more than half of its members run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_majority: bool,
     /// The probes of `sdtd status`.
     pub status: StatusProbes,
     /// The probes of `sdtd verify` for each instance.

@@ -112,7 +112,7 @@ pub use records::outdated_instances::PendingDeploy;
 pub use records::ownership::{owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
 pub use records::unfinished_restores::{
-    UnfinishedRestore, UnfinishedRestores, find_unfinished_restores,
+    UnfinishedRestore, UnfinishedRestores, find_unfinished_restores, parse_unfinished_restores,
 };
 pub use records::unlisted_topics::recorded_topics;
 pub use render::certificates::certificate_paths;
@@ -141,5 +141,5 @@ pub use view::plan_text::{
 };
 pub use view::program_variables::Variables;
 pub use view::shell_script::{ShellCommand, host_shell_script, service_shell_script};
-pub use view::subscriptions::{Consumer, Subscription, list_subscriptions};
+pub use view::subscriptions::{Consumer, Subscription, Workloads};
 pub use view::tunnels::{LocalProgram, Tunnel, local_environment, plan_tunnels};

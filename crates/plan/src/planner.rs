@@ -60,7 +60,6 @@ use crate::planning_context::{
 use crate::records::damaged_files;
 use crate::records::host_records::fixed_value_refusals;
 use crate::records::missing_data;
-use crate::records::outdated_instances::{PendingDeploy, find_pending_deploy};
 use crate::records::predicted_facts::{facts_after_waves, reread_records};
 use crate::records::removed_services;
 use crate::records::unlisted_topics::unlisted_topic_warnings;
@@ -599,35 +598,6 @@ pub(crate) fn instances_with_lost_data(
         let lost = missing_data::instances_with_lost_data(context, &desired, &initialized_data);
         Ok(lost.into_keys().cloned().collect())
     })
-}
-
-/// Compares the hosts' files with the desired ones. Returns a note for each reachable host on which
-/// files of sdtd are damaged, and the running instances that a deploy would change.
-#[must_use]
-pub(crate) fn compare_files(input: PlanInput<'_>) -> (Vec<Problem>, Option<PendingDeploy>) {
-    // Only a deploy sets `security.now`. Without a time, each certificate would seem due for
-    // renewal.
-    let mut cluster = input.cluster.clone();
-    let now = input.facts.values().map(|host| host.time).max();
-    cluster.security.now = now.unwrap_or(0).unsigned_abs();
-    let input = PlanInput {
-        cluster: &cluster,
-        ..input
-    };
-
-    let (damaged, pending) = with_final_phase(input, |input, context| {
-        let desired = desired_instances(input, context)
-            .inspect_err(|error| debug!(%error, "the files of instances are not checked"))
-            .unwrap_or_default();
-        let damaged = damaged_files::find_damaged_files(context, &desired);
-        (
-            damaged,
-            find_pending_deploy(input.cluster, &desired, input.facts),
-        )
-    });
-    let notes = damaged_files::describe_damaged_files(&damaged, input.facts);
-    // The desired files depend on the hosts' secrets and records, which may be the damaged files.
-    (notes, pending.filter(|_| damaged.is_empty()))
 }
 
 /// Warns of running instances that could not start again, since a data folder lacks its marker.

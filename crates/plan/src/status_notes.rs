@@ -1,11 +1,15 @@
 //! What the hosts' facts alone tell `sdtd status`, without a question to a running service.
 
+use sdtd_facts::Facts;
 use sdtd_model::event::Problem;
 
 use crate::check::name_resolution::kept_addresses_note;
+use crate::desired::DesiredInstance;
+use crate::desired::damage::is_deployed_as_desired;
 use crate::input::PlanInput;
-use crate::planner::compare_files;
-use crate::records::outdated_instances::PendingDeploy;
+use crate::planning_context::{desired_instances, with_final_phase};
+use crate::records::damaged_files::{describe_damaged_files, find_damaged_files};
+use crate::records::outdated_instances::{PendingDeploy, find_pending_deploy};
 use crate::records::removed_services::removed_service_notes;
 use crate::transitions::migrations::recorded_migration_notes;
 use crate::transitions::newer_version::NewerVersion;
@@ -14,6 +18,7 @@ use crate::transitions::version_advice::{newer_versions, support_warnings};
 use crate::transitions::versions::recorded_finalization_notes;
 
 /// The notes on a cluster that follow from its facts, by subject.
+#[derive(Debug, Default)]
 pub struct StatusNotes {
     /// Upgrades that are not finalized.
     pub upgrades: Vec<Problem>,
@@ -27,6 +32,10 @@ pub struct StatusNotes {
     pub damaged: Vec<Problem>,
     /// The running instances that a deploy would change.
     pub pending: Option<PendingDeploy>,
+    /// A line for each file that was edited on its host.
+    pub edited: Vec<String>,
+    /// Why the files can't be rendered, and were therefore not compared.
+    pub render_error: Option<String>,
     /// Versions that are untested or at their end of life.
     pub unsupported: Vec<Problem>,
     /// Newer versions in the catalog.
@@ -36,15 +45,59 @@ pub struct StatusNotes {
 /// Collects the notes on a cluster. It renders the files of all instances, to compare them.
 #[must_use]
 pub fn status_notes(input: PlanInput<'_>) -> StatusNotes {
-    let (damaged, pending) = compare_files(input);
     StatusNotes {
         upgrades: recorded_finalization_notes(input),
         migrations: recorded_migration_notes(input),
         pending_addresses: pending_addresses_note(input).or_else(|| kept_addresses_note(input)),
         removed: removed_service_notes(input),
-        damaged,
-        pending,
         unsupported: support_warnings(input),
         newer: newer_versions(input),
+        ..compare_files(input)
     }
+}
+
+fn compare_files(input: PlanInput<'_>) -> StatusNotes {
+    // Only a deploy sets `security.now`. Without a time, each certificate would seem due for
+    // renewal.
+    let mut cluster = input.cluster.clone();
+    let now = input.facts.values().map(|host| host.time).max();
+    cluster.security.now = now.unwrap_or(0).unsigned_abs();
+    let input = PlanInput {
+        cluster: &cluster,
+        ..input
+    };
+
+    with_final_phase(input, |input, context| {
+        let rendered = desired_instances(input, context);
+        let desired = rendered.as_deref().unwrap_or_default();
+        let damaged = find_damaged_files(context, desired);
+        // The desired files depend on the hosts' secrets and records, which may be the damaged files.
+        let pending = find_pending_deploy(input.cluster, desired, input.facts);
+        StatusNotes {
+            pending: pending.filter(|_| damaged.is_empty()),
+            damaged: describe_damaged_files(&damaged, input.facts),
+            edited: list_edited_files(desired, input.facts),
+            render_error: rendered.as_ref().err().map(ToString::to_string),
+            ..StatusNotes::default()
+        }
+    })
+}
+
+fn list_edited_files(desired: &[DesiredInstance], facts: &Facts) -> Vec<String> {
+    let mut lines = Vec::new();
+    for instance in desired {
+        let id = &instance.member.id;
+        let host = &facts[&id.host];
+        if !is_deployed_as_desired(instance, host) {
+            continue;
+        }
+        for wanted in instance.files.iter().chain([&instance.unit]) {
+            let is_kept_current = !wanted.first_start_only && !wanted.is_internal;
+            let present = host.files.get(&wanted.path).filter(|_| is_kept_current);
+            if present.is_some_and(|file| file.text != wanted.text) {
+                lines.push(format!("{id}: {} is written again", wanted.path));
+            }
+        }
+    }
+    lines
 }

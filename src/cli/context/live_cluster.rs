@@ -3,15 +3,13 @@
 
 use std::sync::Arc;
 
-use tracing::debug;
-
 use crate::failure::CommandFailure;
 use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
-use sdtd_monitor::Collector;
+use sdtd_monitor::{Collector, create_deployed_prober};
 use sdtd_plan::agreed_record;
 use sdtd_plan_model::ClusterView;
 use sdtd_run::Observed;
@@ -108,18 +106,10 @@ async fn begin_silent_run_with(
     begin_run_with(&global.without_screen(), opened, command, policy, root_need).await
 }
 
-/// Creates a prober that leaves out new members, which are not deployed yet.
-pub fn create_deployed_prober(run: &CommandRun, observed: &Observed) -> Prober {
-    let joining = run.session.planned_placement(observed).joining;
-    let mut view = run.session.cluster_view(observed);
-    view.members.retain(|member| !joining.contains(&member.id));
-    run.session.create_prober(view)
-}
-
 /// Creates a prober for the instances that the hosts' records name, including leaving ones. A
 /// service that is only in the inventory has none.
 pub fn create_recorded_prober(run: &CommandRun, observed: &Observed) -> Prober {
-    let mut view = ClusterView::clone(&create_deployed_prober(run, observed).view);
+    let mut view = ClusterView::clone(&create_deployed_prober(&run.session, observed).view);
     view.members.append(&mut view.leaving);
     let record = agreed_record(&observed.cluster, &observed.facts);
     view.members.retain(|member| {
@@ -127,27 +117,6 @@ pub fn create_recorded_prober(run: &CommandRun, observed: &Observed) -> Prober {
         recorded.any(|id| id.service == member.id.service && id.role == member.id.role)
     });
     run.session.create_prober(view)
-}
-
-/// Starts to sample all hosts, instances and brokers in the background, even unreachable ones.
-pub fn start_health_collector(run: &CommandRun, observed: &Observed) -> Collector {
-    let prober = create_deployed_prober(run, observed);
-    let mut collector = match MessageService::find(run, observed) {
-        Ok(mut service) => {
-            service
-                .brokers
-                .retain(|broker| prober.view.find_instance(&broker.instance).is_some());
-            service.start_collector()
-        }
-        Err(failure) => {
-            debug!(%failure, "no brokers are sampled");
-            Collector::default()
-        }
-    };
-
-    collector.watch_hosts(&run.session, observed, &prober);
-    collector.watch_statuses(&prober);
-    collector
 }
 
 /// The service with topics, its brokers, and a client that reaches them through the hosts.

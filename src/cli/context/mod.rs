@@ -2,7 +2,6 @@
 //! the hosts and starts its [`reporters`], and then applies a [`change`] or uses the
 //! [`live_cluster`]. Nothing here knows a particular command.
 
-pub mod blocked_partitions;
 pub mod change;
 pub mod host_selection;
 pub mod inventory;

@@ -8,6 +8,7 @@ use tracing::debug;
 use sdtd_inventory::{FindingSeverity, LoadedInventory};
 use sdtd_model::event::{EventKind, RunSummary};
 use sdtd_model::event_sink::EventSink;
+use sdtd_model::secret::mask_all;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::report::{self, OutputFormat, OutputOptions, Reporters};
@@ -55,6 +56,7 @@ pub fn start_reporting(
 
     events.emit(EventKind::RunStarted {
         command: command.to_owned(),
+        arguments: list_arguments(),
         cluster: loaded.cluster.name.to_string(),
         run: id.clone(),
         time,
@@ -94,4 +96,13 @@ fn start_reporters(
     let (events, receiver) = sdtd_model::event_sink::event_channel();
     let reporters = report::report_events(receiver, reporters);
     (events, reporters, screen)
+}
+
+/// Returns this process's arguments, without what looks like a secret. The reporters mask the known
+/// secrets.
+fn list_arguments() -> Vec<String> {
+    let arguments = std::env::args_os().skip(1);
+    arguments
+        .map(|word| mask_all(&word.to_string_lossy()))
+        .collect()
 }

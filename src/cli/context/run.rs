@@ -413,11 +413,25 @@ impl CommandRun {
 
         let kind = error.kind();
         summary.exit = exit_code(kind);
+        summary.cancelled = matches!(error, CommandError::Declined);
         if let CommandError::Failed(failure) = error {
             summary.problems = failure.problems;
         }
         self.finish_with_summary(summary).await;
         CommandError::Reported(kind)
+    }
+
+    /// Ends a run whose command prints its result itself. Only the run's log gets the summary.
+    pub(crate) async fn finish_silently(self, result: &Result<(), CommandError>) {
+        let mut summary = RunSummary::default();
+        if let Err(error) = result {
+            summary.exit = exit_code(error.kind());
+            summary.cancelled = matches!(error, CommandError::Declined);
+        }
+        if let Err(CommandError::Failed(failure)) = result {
+            summary.problems.clone_from(&failure.problems);
+        }
+        self.finish_with_summary(summary).await;
     }
 
     /// Reports the summary of a run, closes all connections, and waits until all output is written.

@@ -7,6 +7,8 @@
   const MAX_ROWS = 500;
   /** The milliseconds without an update after which the page says that it is out of date. */
   const STALE_AFTER_MS = 5000;
+  /** The milliseconds within which a form is not sent again. */
+  const DOUBLE_CLICK_MS = 800;
 
   const root = document.documentElement;
   const page = document.body.dataset.page;
@@ -24,7 +26,7 @@
     const response = token && (await postForm("login", { token }));
     if (!response?.ok) return void (byId("login").hidden = false);
     localStorage.setItem("sdtd-secret", await response.text());
-    location.replace(location.pathname + location.search);
+    location.replace(location.pathname.replace(/welcome$/, "") + location.search);
   }
 
   /** Parses HTML without running or loading anything in it. */
@@ -39,6 +41,33 @@
     const callbacks = { beforeAttributeUpdated: (name, node) => name !== "open" && !(name === "value" && node.type === "text") };
     for (const part of [...parts]) Idiomorph.morph(byId(part.id), part, { callbacks });
     filterRows();
+    updateChoices();
+    showAction();
+  }
+
+  /** Gives the lists of the forms the names that the cluster has now. A choice that is gone leaves none. */
+  function updateChoices() {
+    for (const list of document.querySelectorAll("#choices datalist")) {
+      const names = [...list.options].map((option) => option.value);
+      for (const select of document.querySelectorAll(`select[data-choices=${list.dataset.choices}]`)) {
+        const [chosen, old] = [select.value, [...select.options].filter((option) => option.value)];
+        if (old.map((option) => option.value).join("\n") === names.join("\n")) continue;
+        for (const option of old) option.remove();
+        select.append(...names.map((name) => new Option(name)));
+        if (old.length) select.value = chosen;
+      }
+    }
+  }
+
+  let shownStep;
+
+  /** Brings an action into view when it begins, and when it asks. */
+  function showAction() {
+    const action = byId("action");
+    if (!action || action.dataset.step === shownStep) return;
+    const hasEnded = byId("verdict") !== null;
+    if (!hasEnded || shownStep) action.scrollIntoView({ block: "nearest" });
+    shownStep = action.dataset.step;
   }
 
   /** Hides the rows that lack the text of the filter. */
@@ -66,7 +95,7 @@
     if (unit === "count") return value.toLocaleString(root.lang, { notation });
     const power = Math.min(3, Math.floor(Math.log10(Math.max(value, 1)) / 3));
     const number = (value / 1000 ** power).toLocaleString(root.lang, { maximumSignificantDigits: 3 });
-    return `${number} ${["B", "kB", "MB", "GB"][power]}${notation ? "" : "/s"}`;
+    return `${number} ${["", "k", "M", "G"][power]}${root.lang === "fr" ? "o" : "B"}${notation ? "" : "/s"}`;
   }
 
   /** Formats seconds since 1970 as a local time. */
@@ -337,16 +366,21 @@
     };
   }
 
+  const sentAt = new WeakMap();
+
   /** Sends the form of an action and goes to its plan, or shows why the server refuses it. */
   async function submitAction(event) {
     const form = event.target;
     if (form.method !== "post") return;
     event.preventDefault();
+    // The second half of a double click would be refused, since the first has done the work.
+    if (Date.now() - (sentAt.get(form) ?? 0) < DOUBLE_CLICK_MS) return;
+    sentAt.set(form, Date.now());
     const response = await postForm(form.getAttribute("action"), new FormData(form, event.submitter));
     if (response.ok && page !== "actions") return location.assign("actions");
     byId("refusal").textContent = await response.text();
     byId("refusal").hidden = response.ok;
-    scrollTo(0, 0);
+    if (!response.ok) byId("refusal").scrollIntoView({ block: "nearest" });
   }
 
   /** Remembers a choice for a year; the server reads it when it renders a page. */

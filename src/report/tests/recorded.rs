@@ -77,6 +77,7 @@ fn opening() -> Vec<(u64, EventKind)> {
             0,
             EventKind::RunStarted {
                 command: "deploy".to_owned(),
+                arguments: Vec::new(),
                 cluster: "shelf".to_owned(),
                 run: "20260102T030405Z-ab12".to_owned(),
                 time: 1_767_323_045,
@@ -259,6 +260,7 @@ fn closing() -> Vec<(u64, EventKind)> {
         (
             10_500,
             EventKind::RunFinished(RunSummary {
+                cancelled: false,
                 problems: Vec::new(),
                 exit: 1,
                 headline: "1 of 4 hosts failed; the others are up".to_owned(),

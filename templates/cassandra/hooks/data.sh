@@ -11,6 +11,17 @@ if [ -n "$corrupt" ]; then
     exit 2
 fi
 
+# A backup reads all files, and the server may never meet the damaged one. The backup keeps such a table's files in a snapshot,
+# and the damage lasts as long as the table still has one of them.
+for kept in "$SDTD_DATA"/data/*/*/snapshots/sdtd-damaged/*-Data.db; do
+    folder=${kept%/snapshots/*}
+    [ -e "$folder/${kept##*/}" ] || continue
+    table=$(printf '%s\n' "$folder" | sed 's:.*/\([^/]*\)/\([^/]*\)-[0-9a-f]*$:\1.\2:')
+    echo "a backup has found a corrupt SSTable of $table. \`sdtd deploy --reinitialize $SDTD_INSTANCE\` copies this server's" \
+        "data from the other replicas. Without any, \`sdtd restore --from BACKUPS --only $table --replace\` replaces the table"
+    exit 2
+done
+
 # Of two servers with the same tokens, the one that started last owns them. The other stays NORMAL, but is no replica.
 tokens=$(perl "$SDTD_CONFIG/cql.pl" "$SDTD_ADDRESS" ONE \
     "select json tokens from system.local" "select json peer, tokens from system.peers_v2") || exit 1

@@ -48,6 +48,11 @@ pub fn hbase_and_haproxy_follow_a_failover_of_the_namenode(lab: &mut Lab) {
         (status.code == Some(0)).then_some(()).ok_or(status.stdout)
     });
     cli.assert_up_to_date(&inventory);
+
+    lab.run(&["kill", "pi5"]);
+    let status = cli.run(&["status"]).assert_code(4);
+    status.assert_contains(&["pi5 does not answer;", "Clients wait for its regions"]);
+    lab.mark_changed();
 }
 
 /// Only the active NameNode lists a folder, and only if HBase keeps its tables in HDFS.

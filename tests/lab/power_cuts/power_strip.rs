@@ -169,14 +169,16 @@ pub fn consumers_rewind_after_log_truncation(lab: &mut Lab) {
     signal("STOP", &follower);
     lab.run(&["unplug", "pi1"]);
     lab.run(&["boot", "pi1"]);
-    wait_until_healthy(&cli);
 
     let remedy = format!("sdtd groups reset early --topic {TOPIC} --partition 0");
-    let status = wait_until_healthy(&cli);
-    assert!(
-        status.contains("group early is beyond the end") && status.contains(&remedy),
-        "{status}"
-    );
+    wait_for("the group is named", 300, || {
+        let status = cli.run(&["status"]);
+        let text = status.combined();
+        let is_named = text.contains("group early is beyond the end") && text.contains(&remedy);
+        (is_named && status.code == Some(4))
+            .then_some(())
+            .ok_or(text)
+    });
     cli.run(&["groups", "describe", "early"])
         .assert_contains(&["SDTD-GROUP-03"]);
 

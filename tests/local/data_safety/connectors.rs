@@ -139,7 +139,7 @@ fn an_ambiguous_date_is_rejected_and_reported(bench: &Bench) {
     bench.output(r#"sdtd deploy --yes; sdtd produce dated '{"day": "01/02/2027"}'"#);
 
     let status = wait_for_state(bench, "dates", "rejecting");
-    assert_eq!(status["summary"], "tried: 1 connector rejects messages.");
+    assert_eq!(status["findings"][0]["kind"], "ConnectorRejects");
     assert!(
         status
             .to_string()

@@ -157,7 +157,8 @@ fn a_corrupt_table_is_reported_and_the_others_are_backed_up(bench: &Bench) {
 
     let backup = bench.run("sdtd backup --to bk").assert_code(1);
     backup.assert_contains(&["the table a.bad can't be read on n1", "a.good: 1"]);
-    bench.output("sdtd status");
+    let status = bench.run("sdtd status").assert_code(4);
+    status.assert_contains(&["a backup has found a corrupt SSTable of a.bad"]);
 
     // The server stops when a query reads the corrupt SSTable.
     bench.run("echo 'select * from a.bad' | cql || true; sleep 5; sdtd start --yes");

@@ -558,7 +558,7 @@ impl Simulator {
         let prober = next
             .continue_session(&session)
             .create_prober(next.plan.view);
-        let is_verified = verify_cluster(&prober, &session.events).await;
+        let is_verified = verify_cluster(&prober, &session.events).await.is_empty();
         let kinds = collected.take_kinds();
         self.record_events(&kinds);
         assert!(is_verified, "verification fails: {kinds:?}");

@@ -5,9 +5,10 @@ use std::fmt::Write as _;
 
 use indexmap::IndexMap;
 
-use sdtd_plan_model::{ConnectorState, JobReport, ObservedConnector};
+use sdtd_plan_model::{JobReport, ObservedConnector};
 
-use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
+use crate::cluster_snapshot::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
+use crate::health::{Finding, FindingKind};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
 
@@ -72,9 +73,16 @@ fn is_metric_name(text: &str) -> bool {
     text.starts_with(|c: char| !c.is_ascii_digit()) && text.chars().all(is_allowed)
 }
 
-/// Formats the metrics of hosts, instances, topics and groups for Prometheus.
+/// Returns 1 if a subject has a finding of this kind, else 0.
+fn indicate(findings: &[Finding], kind: FindingKind, subject: &str) -> f64 {
+    f64::from((findings.iter()).any(|finding| finding.kind == kind && finding.subject == subject))
+}
+
+/// Formats the findings, and the metrics of hosts, instances, topics and groups for Prometheus.
+///
+/// `findings` include those that are too young to be shown: the rules have the delays.
 #[must_use]
-pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
+pub fn format_metrics(snapshot: &ClusterSnapshot, findings: &[Finding], now: u64) -> String {
     let mut families = MetricFamilies::default();
     families.writer_for("sdtd_", &[]).add_sample(
         "run_active",
@@ -82,7 +90,10 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
         f64::from(snapshot.has_active_run()),
     );
 
-    add_deadline_metrics(&mut families, snapshot, sdtd_model::unix_time_seconds());
+    for finding in findings {
+        add_finding_metrics(&mut families, finding, now);
+    }
+    add_deadline_metrics(&mut families, snapshot, findings, now);
     for host in &snapshot.hosts {
         add_host_metrics(&mut families, host, snapshot);
     }
@@ -90,10 +101,10 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
         add_instance_metrics(&mut families, instance);
     }
     for connector in snapshot.connectors() {
-        add_connector_metrics(&mut families, &connector);
+        add_connector_metrics(&mut families, &connector, findings);
     }
     for job in snapshot.jobs() {
-        add_job_metrics(&mut families, job);
+        add_job_metrics(&mut families, job, findings);
     }
 
     if let Some(broker) = snapshot.brokers.first() {
@@ -110,7 +121,38 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
     families.0.into_values().collect()
 }
 
-fn add_deadline_metrics(families: &mut MetricFamilies, snapshot: &ClusterSnapshot, now: u64) {
+fn add_finding_metrics(families: &mut MetricFamilies, finding: &Finding, now: u64) {
+    let labels = [
+        ("kind", &*format!("{:?}", finding.kind)),
+        ("subject", &finding.subject),
+        (
+            "host",
+            finding.host.as_ref().map_or("", |host| host.as_str()),
+        ),
+        ("level", finding.severity.as_str()),
+    ];
+    let mut writer = families.writer_for("sdtd_finding", &labels);
+    let has_value = finding.sentence_template().english.contains("{value}");
+    let value = if has_value { finding.value } else { 1 };
+    writer.add_sample(
+        "",
+        "A finding, with the number in its sentence or else 1",
+        value as f64,
+    );
+    let seconds = now.saturating_sub(finding.since);
+    writer.add_sample(
+        "_seconds",
+        "For how long the finding has been seen",
+        seconds as f64,
+    );
+}
+
+fn add_deadline_metrics(
+    families: &mut MetricFamilies,
+    snapshot: &ClusterSnapshot,
+    findings: &[Finding],
+    now: u64,
+) {
     let record = snapshot.backup_record(now);
     let interval_s = record.interval_s();
     let mut writer = families.writer_for("sdtd_backup_", &[]);
@@ -118,7 +160,7 @@ fn add_deadline_metrics(families: &mut MetricFamilies, snapshot: &ClusterSnapsho
     let samples = [
         ("last_timestamp_seconds", "When the last complete backup began", record.last),
         ("interval_seconds", "The time between two scheduled backups", interval_s),
-        ("overdue", "Whether a scheduled backup is overdue", interval_s.map(|_| u64::from(record.is_overdue(now)))),
+        ("overdue", "Whether a scheduled backup is overdue", interval_s.map(|_| indicate(findings, FindingKind::BackupOverdue, "") as u64)),
     ];
     for (name, help, value) in samples {
         writer.add_sample(name, help, value.map(|value| value as f64));
@@ -181,13 +223,17 @@ fn add_host_metrics(
     }
 }
 
-fn add_connector_metrics(families: &mut MetricFamilies, connector: &ObservedConnector) {
-    let state = connector.state;
+fn add_connector_metrics(
+    families: &mut MetricFamilies,
+    connector: &ObservedConnector,
+    findings: &[Finding],
+) {
+    let has = |kind| indicate(findings, kind, &connector.name);
     let mut writer = families.writer_for("sdtd_connector_", &[("connector", &connector.name)]);
     #[rustfmt::skip]
     let samples = [
-        ("down", "Whether a task has failed, keeps trying, or has no worker", f64::from(state < ConnectorState::Paused)),
-        ("rejecting", "Whether it has lately put bad messages aside", f64::from(state == ConnectorState::Rejecting)),
+        ("down", "Whether it carries no data", has(FindingKind::ConnectorDown)),
+        ("rejecting", "Whether it has lately put bad messages aside", has(FindingKind::ConnectorRejects)),
         ("working_tasks", "Its tasks that carry data", connector.working_tasks as f64),
     ];
     for (name, help, value) in samples {
@@ -195,12 +241,12 @@ fn add_connector_metrics(families: &mut MetricFamilies, connector: &ObservedConn
     }
 }
 
-fn add_job_metrics(families: &mut MetricFamilies, job: &JobReport) {
+fn add_job_metrics(families: &mut MetricFamilies, job: &JobReport, findings: &[Finding]) {
     let flow = job.status.flow;
     let mut writer = families.writer_for("sdtd_job_", &[("job_name", &job.name)]);
     #[rustfmt::skip]
     let samples = [
-        ("down", "Whether it has stalled or failed, or keeps starting", Some(u64::from(job.is_faulty()))),
+        ("down", "Whether it makes no progress", Some(indicate(findings, FindingKind::JobDown, &job.name) as u64)),
         ("records_in_total", "The records that it has read since its last start", flow.records_in),
         ("records_out_total", "The records that it has written since its last start", flow.records_out),
         ("lag", "The messages in its topics that it has not read yet", flow.lag),

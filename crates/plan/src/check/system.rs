@@ -142,8 +142,9 @@ fn disk_checks(host: &Host, facts: &HostFacts, min_mb: u64) -> Vec<HostCheck> {
                 format!("free at least {MIN_FREE_MB} MiB"),
             )
         } else if free < LOW_DISK_MB {
-            let help = "free disk space, keep less data (`log.retention.bytes`), or put `data:` on \
-                        a larger disk";
+            let help = format!(
+                "free at least {LOW_DISK_MB} MiB, keep less data, or put `data:` on a larger disk"
+            );
             check.warn(ErrorCode::DiskTooFull, help)
         } else {
             check

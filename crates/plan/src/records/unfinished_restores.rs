@@ -33,7 +33,8 @@ pub struct UnfinishedRestore {
 pub type UnfinishedRestores = BTreeMap<ServiceName, UnfinishedRestore>;
 
 /// Parses a host's list of unfinished restores; `None` if it is damaged.
-pub(crate) fn parse_unfinished_restores(text: &str) -> Option<UnfinishedRestores> {
+#[must_use]
+pub fn parse_unfinished_restores(text: &str) -> Option<UnfinishedRestores> {
     let restores: UnfinishedRestores = serde_json::from_str(text)
         .inspect_err(|error| debug!(line = error.line(), "a list of restores is damaged"))
         .ok()?;

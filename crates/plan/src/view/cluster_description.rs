@@ -20,6 +20,7 @@ use crate::render::context::RenderContext;
 
 use super::cluster_view::view_of_context;
 use super::diagram::Diagram;
+use super::subscriptions::Workloads;
 
 /// A cluster as it is described to a monitor.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -30,6 +31,12 @@ pub struct ClusterDescription {
     pub hosts: Vec<HostDescription>,
     /// The metrics of the roles.
     pub metrics: RoleMetrics,
+    /// The roles whose health the monitor can't judge, since a probe of it was left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchecked_roles: Vec<RoleRef>,
+    /// The jobs, connectors and consumers.
+    #[serde(default)]
+    pub workloads: Workloads,
     /// The service with topics and its driver action; `None` if there is none.
     pub topics: Option<(ServiceName, DriverAction)>,
     /// The memory that is planned for the instances on the monitor's own host, in MiB.
@@ -56,7 +63,7 @@ pub struct HostDescription {
 }
 
 /// The entries under `metrics:` of a cluster's roles, each with its role.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct RoleMetrics(Vec<(RoleRef, MetricsSpec)>);
 
 impl RoleMetrics {
@@ -102,11 +109,16 @@ pub(crate) fn describe_cluster(
             .env
             .retain(|name, _| is_own && name == hook_environment::DATA);
     }
+    let mut unchecked_roles = Vec::new();
     for role in &mut view.roles {
         let member = view
             .members
             .iter()
             .find(|member| RoleRef::of_instance(&member.id) == role.role);
+        let mut checks = role.status.health.iter().chain(&role.status.data);
+        if member.is_some() && checks.any(Probe::runs_hook) {
+            unchecked_roles.push(role.role.clone());
+        }
         remove_hook_probes(&mut role.status, member);
     }
 
@@ -124,6 +136,8 @@ pub(crate) fn describe_cluster(
     ClusterDescription {
         hosts: hosts.collect(),
         metrics,
+        unchecked_roles,
+        workloads: Workloads::new(cluster, catalog, &view),
         topics: find_topic_service(cluster, catalog),
         planned_memory_mb: memory_budget(
             context,

@@ -122,6 +122,8 @@ fn role_view(
             role: role.clone(),
         },
         quorum: role_spec.lifecycle.quorum_state().cloned(),
+        needs_majority: role_spec.lifecycle.static_quorum.is_some()
+            || role_spec.lifecycle.dynamic_quorum.is_some(),
         status: role_spec.status.clone(),
         verify: role_spec.verify.clone(),
         verify_outside: role_spec

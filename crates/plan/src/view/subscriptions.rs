@@ -1,18 +1,31 @@
-//! The topics that services and connectors consume, with their consumer groups.
+//! The jobs and connectors of a cluster, and the topics that services and connectors consume.
+
+use std::collections::BTreeMap;
 
 use minijinja::value::{Serde, Value};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tracing::debug;
 
-use sdtd_catalog::TemplateRenderer;
+use sdtd_catalog::{Catalog, TemplateRenderer};
+use sdtd_inventory::Cluster;
 use sdtd_model::DesiredConnector;
-use sdtd_model::id::{ConnectorName, InstanceId};
+use sdtd_model::id::{ConnectorName, InstanceId, JobName, ServiceName};
 use sdtd_plan_model::ClusterView;
 
-use crate::input::PlanInput;
+/// The work that a cluster's services should be doing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Workloads {
+    /// The inventory's jobs, each with its engine.
+    pub jobs: BTreeMap<JobName, ServiceName>,
+    /// The inventory's connectors, each with its service.
+    pub connectors: BTreeMap<ConnectorName, ServiceName>,
+    /// The topics that instances and connectors consume.
+    pub subscriptions: Vec<Subscription>,
+}
 
 /// A topic that an instance or a connector consumes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
     /// The instance or connector that consumes the topic.
     pub consumer: Consumer,
@@ -23,7 +36,7 @@ pub struct Subscription {
 }
 
 /// An instance or a connector that consumes topics.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Consumer {
     /// An instance of a role with `consumes`.
     Instance(InstanceId),
@@ -31,21 +44,36 @@ pub enum Consumer {
     Connector(ConnectorName),
 }
 
-/// Lists the subscriptions of the view's instances, and of the inventory's connectors.
-#[must_use]
-pub fn list_subscriptions(input: PlanInput<'_>, view: &ClusterView) -> Vec<Subscription> {
-    let members = view.members.iter();
-    let of_instances = members.flat_map(|member| instance_subscriptions(input, &member.id));
-    let connectors = input.cluster.connectors.iter();
-    let of_connectors =
-        connectors.flat_map(|(name, connector)| connector_subscriptions(input, name, connector));
-    of_instances.chain(of_connectors).collect()
+impl Workloads {
+    /// Collects the workloads of the view's instances, and of the inventory.
+    #[must_use]
+    pub fn new(cluster: &Cluster, catalog: &Catalog, view: &ClusterView) -> Self {
+        let mut workloads = Self::default();
+        for member in &view.members {
+            let own = instance_subscriptions(cluster, catalog, &member.id);
+            workloads.subscriptions.extend(own);
+        }
+        for (name, connector) in &cluster.connectors {
+            let own = connector_subscriptions(catalog, name, connector);
+            workloads.subscriptions.extend(own);
+            let service = connector.service.clone();
+            workloads.connectors.insert(name.clone(), service);
+        }
+        for (name, job) in &cluster.jobs {
+            workloads.jobs.insert(name.clone(), job.engine.clone());
+        }
+        workloads
+    }
 }
 
-fn instance_subscriptions(input: PlanInput<'_>, id: &InstanceId) -> Vec<Subscription> {
-    let role = input.catalog.role_spec(&id.service, &id.role);
+fn instance_subscriptions(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    id: &InstanceId,
+) -> Vec<Subscription> {
+    let role = catalog.role_spec(&id.service, &id.role);
     let role = role.filter(|role| !role.consumes.is_empty());
-    let Some((role, service)) = role.zip(input.cluster.services.get(&id.service)) else {
+    let Some((role, service)) = role.zip(cluster.services.get(&id.service)) else {
         return Vec::new();
     };
 
@@ -61,11 +89,11 @@ fn instance_subscriptions(input: PlanInput<'_>, id: &InstanceId) -> Vec<Subscrip
 }
 
 fn connector_subscriptions(
-    input: PlanInput<'_>,
+    catalog: &Catalog,
     name: &ConnectorName,
     connector: &DesiredConnector,
 ) -> Vec<Subscription> {
-    let folder = input.catalog.service_folder(&connector.service);
+    let folder = catalog.service_folder(&connector.service);
     let Some(engine) = folder.and_then(|folder| folder.descriptor.connectors.as_ref()) else {
         return Vec::new();
     };

@@ -86,13 +86,13 @@ async fn verify_and_plan_again(
 ) -> Result<Vec<InstanceSummary>, Verification> {
     session.events.emit_phase(RunPhase::Verify);
     let prober = session.create_prober(view.clone());
-    let (has_passed, remaining, (instances, are_healthy)) = tokio::join!(
+    let (failed_checks, remaining, (instances, are_healthy)) = tokio::join!(
         verify_cluster(&prober, &session.events),
         plan_remaining_changes(session, follow_up),
         instance_summaries(&prober),
     );
 
-    if !has_passed {
+    if !failed_checks.is_empty() {
         return Err(Verification::Failed);
     }
     if let Some(plan) = remaining.map_err(Verification::NoSecondPlan)? {

@@ -1,6 +1,7 @@
 //! Chooses the lines of a service's log that explain why it does not work.
 //!
-//! The newest distinct errors come first, then warnings. A log without either is shown by its tail.
+//! The newest distinct errors come first, then warnings. A log without either is shown by its tail,
+//! and a short one whole: the reason for an error is often in a line without a level.
 //! Lines that sdtd's own probes cause are left out, as are stack frames, except the innermost
 //! frames of a Python traceback.
 
@@ -14,6 +15,8 @@ use sdtd_model::text_for_people::without_digits;
 const MAX_LINE_CHARS: usize = 400;
 /// How many lines of a stack trace are shown with the message above it: only those with exceptions.
 const MAX_EXCEPTION_LINES: usize = 2;
+/// The number of lines up to which a log is shown whole.
+const MAX_WHOLE_LINES: usize = 5;
 /// How many characters of a line are searched for its level.
 const LEVEL_SEARCH_CHARS: usize = 120;
 
@@ -84,10 +87,10 @@ pub fn select_log_lines(log: &[String], probe_lines: &[Regex], max_lines: usize)
         chosen.extend(newest_distinct_lines(&alike.collect::<Vec<_>>(), room));
     }
 
-    if chosen.is_empty() {
-        let lines: Vec<&str> = messages.iter().flat_map(|m| m.lines.clone()).collect();
+    let lines: Vec<&str> = messages.iter().flat_map(|m| m.lines.clone()).collect();
+    if chosen.is_empty() || lines.len() <= max_lines.min(MAX_WHOLE_LINES) {
         let last = &lines[lines.len().saturating_sub(max_lines)..];
-        chosen.extend(last.iter().map(|line| shorten_line(line)));
+        return last.iter().map(|line| shorten_line(line)).collect();
     }
     chosen
 }

@@ -19,7 +19,7 @@ use sdtd_model::id::InstanceId;
 use sdtd_plan_model::{InstanceView, Step, UnitChange, Wave};
 
 use crate::exec::Executor;
-use crate::verify::repair_advice;
+use crate::verify::{data_repair_advice, package_repair_advice};
 
 /// The first pause between two probes. It grows with the time that was waited, since services log
 /// each probe.
@@ -423,7 +423,8 @@ impl Executor {
              again",
             member.id.host
         );
-        let advice = repair_advice(&self.prober.view, member, &problem.log);
+        let advice = package_repair_advice(&problem.log)
+            .or_else(|| data_repair_advice(&self.prober.view, member, &problem.log));
         if let Some(advice) = advice.filter(|_| code != ErrorCode::InstanceNotReady) {
             help = format!("{help}; {advice}");
         }

@@ -24,17 +24,30 @@ const MAX_CONCURRENT_CHECKS: usize = 64;
 /// The pause between two attempts of a check.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Checks all instances, quorums and services concurrently, reports each result, and returns
-/// whether all passed.
+/// A check that has not passed.
+#[derive(Debug, Clone)]
+pub struct FailedCheck {
+    /// The instance, role or service that was checked.
+    pub who: String,
+    /// The probe, and why it has failed.
+    pub cause: String,
+}
+
+/// Checks all instances, quorums and services concurrently, reports each result, and returns the
+/// checks that failed.
 ///
 /// Checks that do not pass yet are retried for up to 30 seconds, multiplied by `--patience`.
-pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
+pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> Vec<FailedCheck> {
     let within = if prober.view.absent.is_empty() {
         RETRY_TIME * prober.patience
     } else {
         RETRY_TIME_WITH_ABSENT_HOST
     };
+    run_checks(prober, events, within).await
+}
 
+/// Like [`verify_cluster`], and retries each check for this long.
+pub async fn run_checks(prober: &Prober, events: &EventSink, within: Duration) -> Vec<FailedCheck> {
     let asked = cluster_checks(&prober.view)
         .into_iter()
         .map(|check| async move {
@@ -42,11 +55,15 @@ pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
             (check, answer)
         });
     let mut answers = stream::iter(asked).buffered(MAX_CONCURRENT_CHECKS);
-    let mut all_passed = true;
+    let mut failed = Vec::new();
     while let Some((check, answer)) = answers.next().await {
-        all_passed &= report_check(events, &check, answer);
+        failed.extend(answer.reason().map(|reason| FailedCheck {
+            who: check.who.clone(),
+            cause: format!("{}: {reason}", check.probe),
+        }));
+        report_check(events, &check, answer);
     }
-    all_passed
+    failed
 }
 
 /// A probe of an instance, quorum or service that must succeed.
@@ -137,9 +154,8 @@ where
     }
 }
 
-/// Returns whether the check passed; "not yet" counts as failed.
-fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) -> bool {
-    let has_passed = answer.is_yes();
+/// "Not yet" counts as failed.
+fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) {
     let outcome = match answer {
         ProbeAnswer::Yes(detail) => Outcome::Ok { detail },
         ProbeAnswer::NotYet(why) | ProbeAnswer::Broken(why) => Outcome::Failed {
@@ -151,7 +167,6 @@ fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) ->
         what: check.probe.to_string(),
         outcome,
     });
-    has_passed
 }
 
 #[cfg(test)]
@@ -186,7 +201,8 @@ mod tests {
         for (patience, seconds) in [(1, 30), (3, 90)] {
             let prober = prober.clone().with_patience(patience);
             let began = Instant::now();
-            assert!(!verify_cluster(&prober, &EventSink::discarding()).await);
+            let failed = verify_cluster(&prober, &EventSink::discarding()).await;
+            assert_eq!(failed.len(), 1);
             assert_eq!(began.elapsed().as_secs(), seconds);
         }
     }

@@ -23,6 +23,9 @@ const DAMAGED_PACKAGE_SIGNS: [&str; 7] = [
     "source code string cannot contain null bytes",
 ];
 
+/// What the JVM prints if it refuses its options.
+const RUNTIME_REFUSAL: &str = "Could not create the Java Virtual Machine";
+
 impl Prober {
     /// Returns up to `max_lines` of an instance's log that explain a failure best; none if its host
     /// does not respond. Lines older than `since` are left out.
@@ -46,20 +49,26 @@ impl Prober {
     }
 }
 
-/// Names the command that repairs an instance with this log excerpt; `None` if sdtd has none.
+/// Names the command that repairs a package; `None` unless this log excerpt shows a damaged one.
 #[must_use]
-pub fn repair_advice(view: &ClusterView, member: &InstanceView, log: &[String]) -> Option<String> {
+pub fn package_repair_advice(log: &[String]) -> Option<String> {
     let is_sign = |line: &String| DAMAGED_PACKAGE_SIGNS.iter().any(|sign| line.contains(sign));
-    if log.iter().any(is_sign) {
-        return Some(
-            "a file of its package may be damaged: `sdtd deploy --deep` finds and replaces it"
-                .to_owned(),
-        );
-    }
+    let advice = "a file of its package may be damaged: `sdtd deploy --deep` finds and replaces it";
+    log.iter().any(is_sign).then(|| advice.to_owned())
+}
 
+/// Names the command that copies an instance's data from its peers; `None` if that can't be done,
+/// or this log excerpt gives no reason for it.
+#[must_use]
+pub fn data_repair_advice(
+    view: &ClusterView,
+    member: &InstanceView,
+    log: &[String],
+) -> Option<String> {
     let role = view.role_view(&member.id)?;
     // Without an error in its log, the service has failed before it read its data.
-    let has_error = log.iter().any(|line| is_error_line(line));
+    let has_error = log.iter().any(|line| is_error_line(line))
+        && !log.iter().any(|line| line.contains(RUNTIME_REFUSAL));
     (has_error && role.can_be_rebuilt && view.peers(member).count() > 1).then(|| {
         format!(
             "if its data are damaged, `sdtd deploy --reinitialize {}` moves them aside and copies \

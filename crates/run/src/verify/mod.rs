@@ -13,8 +13,8 @@ mod sole_copies;
 mod status;
 mod summary;
 
-pub use cluster::verify_cluster;
-pub use crash::repair_advice;
+pub use cluster::{FailedCheck, run_checks, verify_cluster};
+pub use crash::{data_repair_advice, package_repair_advice};
 pub use http::{HttpRequest, HttpResponse};
 pub use probe::Prober;
 pub use status::InstanceStatus;

@@ -102,7 +102,7 @@ pub(crate) async fn run_groups_command(
         let collector = service.start_collector();
         let snapshot = match command {
             GroupsCommand::List(_) | GroupsCommand::Describe(_) => {
-                collector.snapshot_of_groups().await
+                collector.conclusive_snapshot().await
             }
             GroupsCommand::Reset(_) | GroupsCommand::Delete(_) => collector.first_snapshot().await,
         };
@@ -324,7 +324,7 @@ impl GroupsContext<'_> {
 
 fn print_beyond_end_notes(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     let mut out = standard_output();
-    for note in cluster_tables::beyond_end_notes(group) {
+    for note in sdtd_monitor::beyond_end_notes(group) {
         out.write_note(&note).map_err(output_error)?;
     }
     Ok(())

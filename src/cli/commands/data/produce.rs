@@ -17,6 +17,7 @@ use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::LoginName;
+use sdtd_monitor::{BrokerHosts, count_blocked_partitions};
 use sdtd_run::Observed;
 use sdtd_traffic::{
     LineSource, MessageFeeder, MessageFormat, MessageInput, PartitionChoice, SampleKind,
@@ -25,7 +26,6 @@ use sdtd_traffic::{
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryOption;
-use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
 use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::{CommandResult, usage_error};
@@ -183,7 +183,8 @@ fn check_writable(
         .partitions
         .retain(|info| partition.is_none_or(|index| info.index == index));
 
-    let notes = BrokerHosts::of_service(&service.handle).blocked_partition_notes(&wanted);
+    let notes = BrokerHosts::of_service(&service.handle.prober.view, &service.handle.service)
+        .blocked_partition_notes(&wanted);
     if count_blocked_partitions(&wanted) == wanted.partitions.len() {
         return CommandFailure::if_any(FailureKind::Failed, notes);
     }

@@ -12,10 +12,12 @@ use sdtd_model::event::{Event, Problem, SCHEMA_VERSION};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::user_folders::UserFolders;
-use crate::cli::output::output_error;
+use crate::cli::output::{output_error, print_text};
 use crate::report::{
     self, PastRun, PlainReporter, format_duration, phase_timings, standard_output,
 };
+
+const MAX_COMMAND_WIDTH: usize = 48;
 
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
@@ -55,7 +57,7 @@ pub fn run_history_command(global: &GlobalArgs, args: &HistoryArgs) -> Result<()
             if *timings {
                 print_timings(global, &past_run.log)
             } else {
-                replay_run(global, &past_run.log)
+                replay_run(global, past_run)
             }
         }
     }
@@ -112,10 +114,11 @@ fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailur
                 format_duration(now.saturating_sub(run.time) * 1000)
             ),
             run.cluster.clone(),
-            run.command.clone(),
+            shorten(&run.command_line),
             format_duration(run.took_ms),
             run.exit
                 .map_or_else(|| "-".to_owned(), |exit| exit.to_string()),
+            run.state.as_str().to_owned(),
             run.result.clone(),
         ]
     };
@@ -125,26 +128,37 @@ fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailur
     } else {
         let rows: Vec<Vec<String>> = past.iter().map(run_row).collect();
         let headers = [
-            "Run", "When", "Cluster", "Command", "Took", "Exit", "Result",
+            "Run", "When", "Cluster", "Command", "Took", "Exit", "State", "Result",
         ];
         out.write_table(&headers, &rows)
     };
     printed.map_err(output_error)
 }
 
+/// Cuts a command line for the table; `sdtd history show` has all of it.
+fn shorten(line: &str) -> String {
+    console::truncate_str(line, MAX_COMMAND_WIDTH, "…").into_owned()
+}
+
 fn read_events(log: &Path) -> anyhow::Result<Vec<Event>> {
     report::read_log(log).with_context(|| format!("can't read {}", log.display()))
 }
 
-fn replay_run(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
-    let events = read_events(log)?;
+fn replay_run(global: &GlobalArgs, run: &PastRun) -> Result<(), CommandFailure> {
+    let events = read_events(&run.log)?;
     let out = standard_output();
-    let printed = if global.json {
-        report::replay(&events, &mut report::JsonReporter::new(out))
-    } else {
-        report::replay(&events, &mut PlainReporter::new(out, global.verbosity()))
-    };
-    printed.map_err(output_error)
+    if global.json {
+        return report::replay(&events, &mut report::JsonReporter::new(out)).map_err(output_error);
+    }
+
+    print_text(&format!(
+        "sdtd {}",
+        report::remove_control_characters(&run.command_line)
+    ))?;
+    let mut reporter = PlainReporter::new(out, global.verbosity());
+    report::replay(&events, &mut reporter).map_err(output_error)?;
+    let result = report::remove_control_characters(&run.result);
+    print_text(format!("state: {}; {result}", run.state.as_str()).trim_end_matches([';', ' ']))
 }
 
 fn print_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {

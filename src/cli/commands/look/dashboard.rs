@@ -1,48 +1,39 @@
 //! `sdtd dashboard`: serves a live web page of the cluster, and its metrics for Prometheus.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use tokio::net::TcpListener;
-use tracing::debug;
 
 use crate::failure::{CommandFailure, FailureKind};
-use sdtd_drill::{DrillSpec, FaultSpec};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::{format_alerting_rules, format_grafana_dashboard};
-use sdtd_plan::{Diagram, current_exposures, find_topic_service, planned_memory_budgets};
+use sdtd_plan::find_topic_service;
 use sdtd_run::admission::admit_operator;
 use sdtd_run::fleet::Fleet;
 use sdtd_run::observe::observe_reachable;
-use sdtd_run::{Observed, RunConfig, Session};
+use sdtd_run::{RunConfig, Session};
 use sdtd_traffic::parse_duration;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::inventory::{OpenedInventory, open_inventory_to_look};
-use crate::cli::context::live_cluster::{
-    MessageService, begin_silent_run, create_deployed_prober, start_health_collector,
-};
+use crate::cli::context::live_cluster::begin_silent_run;
 use crate::cli::context::resources::self_invocation;
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::CommandResult;
 use crate::cli::output::{output_error, print_text};
 use crate::dashboard::{
-    AccessGuard, AccessOptions, ClusterConnection, Dashboard, DashboardPlace, OperatorFiles,
-    PeerDashboards, serve_requests,
+    AccessGuard, AccessOptions, Dashboard, DashboardPlace, MIN_PASSWORD_LENGTH, OperatorFiles,
+    modification_time, serve_requests,
 };
 use crate::report::{hide_secrets, print_note, standard_output};
 
 /// The variable, in the secrets or in the environment, that has the dashboard's password.
 const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
-/// The minimum length of the dashboard's password, in characters.
-pub(crate) const MIN_PASSWORD_LENGTH: usize = 12;
-/// How long pages wait for the first samples: a frozen instance never responds to its probe.
-pub(crate) const FIRST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub struct DashboardArgs {
@@ -128,7 +119,7 @@ pub(crate) async fn run_dashboard_command(
         _ = tokio::signal::ctrl_c() => Ok(()),
     };
 
-    if dashboard.has_running_action() {
+    if dashboard.has_confirmed_action() {
         print_note("an action that was confirmed runs on to its end; `sdtd history show` shows it");
     }
     result
@@ -144,7 +135,7 @@ fn format_monitoring_file(
         .map(|(name, _)| name.as_str().replace('-', "_"));
     match file {
         MonitoringFile::PrometheusRules => {
-            format_alerting_rules(service.as_deref(), alert_after.map(|delay| delay.as_secs()))
+            format_alerting_rules(alert_after.map(|delay| delay.as_secs()))
         }
         MonitoringFile::GrafanaDashboard => {
             format_grafana_dashboard(cluster.name.as_str(), service.as_deref())
@@ -219,27 +210,15 @@ async fn stay_connected(
     let path = opened.loaded.path.clone();
     let mut saved_at = modification_time(&path);
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
-    let observed = observe_reachable(&run.session).await;
+    let mut observed = observe_reachable(&run.session).await;
     admit_operator(&run.session, &observed).await;
     if let Err(error) = observed.refuse_taken_hosts() {
         run.close().await;
         return Err(CommandFailure::from(error).into());
     }
 
-    let connection = open_connection(&run, &observed);
-    if tokio::time::timeout(FIRST_SAMPLES_TIMEOUT, connection.collector.first_snapshot())
-        .await
-        .is_err()
-    {
-        debug!("the first samples are late");
-    }
-    dashboard.replace_connection(connection);
-
     loop {
-        tokio::select! {
-            () = dashboard.wait_until_outdated() => {}
-            () = wait_until_saved(&path, saved_at) => {}
-        }
+        Box::pin(dashboard.show_until_outdated(&run.session, &observed, &path, saved_at)).await;
         saved_at = modification_time(&path);
         match open_inventory_to_look(global, inventory) {
             Ok(opened) => reconnect_session(&mut run, opened).await,
@@ -247,22 +226,7 @@ async fn stay_connected(
                 "the dashboard keeps the previous inventory: {failure}"
             )),
         }
-        let connection = open_connection(&run, &observe_reachable(&run.session).await);
-        // The previous connection serves until the new one knows its rates, so that the charts have
-        // no gap.
-        connection.collector.snapshot_with_rates().await;
-        dashboard.replace_connection(connection);
-    }
-}
-
-fn modification_time(path: &Path) -> Option<SystemTime> {
-    path.metadata().and_then(|data| data.modified()).ok()
-}
-
-async fn wait_until_saved(path: &Path, earlier: Option<SystemTime>) {
-    // Some editors remove the file for a moment.
-    while modification_time(path).is_none_or(|time| Some(time) == earlier) {
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        observed = observe_reachable(&run.session).await;
     }
 }
 
@@ -282,50 +246,4 @@ async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
         events: run.events.clone(),
         stop: run.session.stop.clone(),
     };
-}
-
-fn open_connection(run: &CommandRun, observed: &Observed) -> ClusterConnection {
-    let session = &run.session;
-    let prober = create_deployed_prober(run, observed);
-
-    let roles = prober.view.roles.iter().map(|role| &role.role);
-    let scalable = roles.filter(|role| {
-        session
-            .config
-            .catalog
-            .role_spec(&role.service, &role.role)
-            .is_some_and(|spec| spec.scale.is_some())
-    });
-
-    let mut drills = DrillSpec::load_all(&session.config.catalog)
-        .inspect_err(|problem| debug!(?problem, "could not load the drills"))
-        .unwrap_or_default();
-    drills.retain(|drill| session.inventory.drills && drill.fault != FaultSpec::Lose);
-
-    let budgets = planned_memory_budgets(session.plan_input(observed)).into_iter();
-    ClusterConnection {
-        collector: start_health_collector(run, observed),
-        peers: PeerDashboards::default(),
-        client: MessageService::find(run, observed)
-            .inspect_err(|failure| debug!(%failure, "the dashboard shows no messages"))
-            .ok()
-            .map(|service| service.client),
-        absent_hosts: observed
-            .missing
-            .iter()
-            .map(|(host, _)| host.clone())
-            .collect(),
-        planned_memory_mb: budgets
-            .map(|budget| (budget.host, budget.planned_mb))
-            .collect(),
-        diagram: Diagram::new(&observed.cluster, &session.config.catalog, &prober.view),
-        exposures: current_exposures(session.plan_input(observed))
-            .inspect_err(|error| tracing::debug!(%error, "could not tell what is open"))
-            .unwrap_or_default(),
-        scalable_roles: scalable.map(ToString::to_string).collect(),
-        drills,
-        topic_service: find_topic_service(&observed.cluster, &session.config.catalog),
-        charts: observed.cluster.charts.clone(),
-        prober,
-    }
 }

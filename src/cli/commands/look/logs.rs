@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::failure::{CommandFailure, FailureKind};
+use sdtd_host::HostStatePaths;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
@@ -12,6 +13,7 @@ use sdtd_monitor::{READ_FACTOR, log_choice_script, log_tail_script};
 use sdtd_plan::InstanceSelection;
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::exec::compile_patterns;
+use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_reachable;
 
 use crate::cli::args::global::GlobalArgs;
@@ -53,7 +55,10 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
     let view = run.session.cluster_view(&observed);
     let selection = InstanceSelection(args.only.clone());
     let wanted = view.members.iter().filter(|m| selection.includes(m));
-    let jobs: Vec<ScriptJob> = wanted.map(|member| log_job(&view, member, args)).collect();
+    let paths = host_state_paths(&observed.cluster);
+    let jobs: Vec<ScriptJob> = wanted
+        .map(|member| log_job(&view, &paths[&member.id.host], member, args))
+        .collect();
     if jobs.is_empty() {
         run.close().await;
         return Err(CommandFailure::from_cause(
@@ -79,7 +84,12 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
 }
 
 /// Lines that sdtd's own probes cause are hidden, so more lines are read than shown.
-fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> ScriptJob {
+fn log_job(
+    view: &ClusterView,
+    paths: &HostStatePaths,
+    member: &InstanceView,
+    args: &LogsArgs,
+) -> ScriptJob {
     let role = view.role_view(&member.id);
     let shown = LineFilter {
         without: compile_patterns(
@@ -92,17 +102,18 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     let more = if hides_lines { READ_FACTOR } else { 1 };
     let n = args.lines.saturating_mul(more);
 
-    let (log, unit) = ("\"$log\"", quote(&member.unit));
-    let choose_log = log_choice_script(member);
+    let (log, file, unit) = ("\"$log\"", quote(&member.log), quote(&member.unit));
+    let choose_log = log_choice_script(paths, member);
     let script = if args.follow {
         format!(
             "{choose_log}\n(while echo {KEEP_ALIVE_LINE}; do sleep 10; done) & alive=$!\n\
-             if [ -e {log} ]; then read_log {log} -n {n} -F --pid=$alive </dev/null 2>/dev/null\n\
+             n={n}; if [ -e {file} ] && print_failed_start {n}; then n=0; fi\n\
+             if [ -e {log} ]; then read_log {log} -n \"$n\" -F --pid=$alive </dev/null 2>/dev/null\n\
              else journalctl --no-pager -q -o cat -n {n} -f -u {unit} </dev/null 2>&1 & of=$!\n\
              while kill -0 $alive 2>/dev/null; do sleep 1; done; kill $of; fi"
         )
     } else {
-        log_tail_script(member, n)
+        log_tail_script(paths, member, n)
     };
 
     ScriptJob {

@@ -6,7 +6,6 @@ pub mod logs;
 pub mod report;
 pub mod serve_dashboard;
 pub mod status;
-mod status_deadlines;
-mod status_drift;
 pub mod top;
 pub mod watch;
+mod watch_backups;

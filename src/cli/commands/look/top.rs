@@ -1,20 +1,20 @@
 //! `sdtd top`: shows hosts, instances, topics and groups in a terminal, refreshed each second.
 
 use clap::Args;
-use tracing::debug;
 
 use crate::failure::CommandFailure;
 use sdtd_model::event::SCHEMA_VERSION;
+use sdtd_monitor::{Collector, assess_once, create_deployed_prober};
 use sdtd_run::Observed;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::inventory::open_inventory_to_look;
-use crate::cli::context::live_cluster::{MessageService, with_opened_inventory};
+use crate::cli::context::live_cluster::with_opened_inventory;
 use crate::cli::context::run::{CommandRun, RootNeed};
 use crate::cli::error::CommandResult;
 use crate::cli::output::{output_error, print_text};
-use crate::report::{self, Output, standard_output, top_screen};
+use crate::report::{self, FindingRow, Output, standard_output, top_screen};
 
 #[derive(Debug, Args)]
 pub struct TopArgs {
@@ -47,27 +47,37 @@ async fn show_metrics(
     observed: &Observed,
 ) -> Result<(), CommandFailure> {
     let session = &run.session;
-    let mut collector = MessageService::find(run, observed)
-        .map(|service| service.start_collector())
-        .inspect_err(|failure| debug!(%failure, "no brokers are sampled"))
-        .unwrap_or_default();
-    let prober = session.create_prober(session.cluster_view(observed));
-    collector.watch_hosts(session, observed, &prober);
+    let mut collector = Collector::default();
+    collector.watch_cluster(
+        session,
+        observed,
+        &create_deployed_prober(session, observed),
+    );
 
     let cluster = observed.cluster.name.as_str();
     if !args.once && !global.json && Output::is_terminal() && report::can_ask() {
-        return top_screen::show_until_quit(cluster, &collector, &session.stop)
-            .await
-            .map_err(output_error);
+        let reading = async {
+            collector.read_state(session, observed).await;
+            collector.refresh_state_forever(session).await
+        };
+        return tokio::select! {
+            never = reading => never,
+            result = top_screen::show_until_quit(cluster, &collector, &session.stop) => result.map_err(output_error),
+        };
     }
 
-    let snapshot = collector.snapshot_with_rates().await;
+    tokio::join!(
+        collector.snapshot_with_rates(),
+        collector.read_state(session, observed)
+    );
+    let snapshot = collector.conclusive_snapshot().await;
+    let findings = assess_once(&snapshot);
     if global.json {
-        let document =
-            serde_json::json!({ "v": SCHEMA_VERSION, "cluster": cluster, "snapshot": snapshot });
+        let findings: Vec<_> = findings.iter().map(FindingRow::from).collect();
+        let document = serde_json::json!({ "v": SCHEMA_VERSION, "cluster": cluster, "snapshot": snapshot, "findings": findings });
         return standard_output()
             .write_json(&document)
             .map_err(output_error);
     }
-    print_text(&report::format_all_views(cluster, &snapshot))
+    print_text(&report::format_all_views(cluster, &snapshot, &findings))
 }

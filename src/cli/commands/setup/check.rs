@@ -138,19 +138,17 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
 }
 
 async fn check_boards(run: &CommandRun, observed: &Observed) -> Vec<HostCheck> {
-    let view = run.session.cluster_view(observed);
-    let readings = examine_boards(&run.session.fleet.hosts(), &view).await;
-    let alerts = readings.list_alerts(&view);
+    let findings = examine_boards(&run.session, observed).await;
 
     let mut checks = Vec::new();
     for host in observed.facts.keys() {
         let count_before = checks.len();
-        for alert in alerts
+        for finding in findings
             .iter()
-            .filter(|alert| alert.host.as_ref() == Some(host))
+            .filter(|finding| finding.host.as_ref() == Some(host))
         {
-            let check = HostCheck::pass(CheckKind::Board, host, alert.sentence());
-            checks.push(check.warn(ErrorCode::BoardUnhealthy, alert.help()));
+            let check = HostCheck::pass(CheckKind::Board, host, finding.sentence());
+            checks.push(check.warn(ErrorCode::BoardUnhealthy, finding.help()));
         }
         if checks.len() == count_before {
             checks.push(HostCheck::pass(

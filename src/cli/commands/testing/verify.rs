@@ -1,12 +1,13 @@
-//! `sdtd verify`: proves that the cluster works.
+//! `sdtd verify`: proves that the cluster works, by checks that write and read, and by all that
+//! `sdtd status` looks at.
 
 use clap::Args;
 
 use crate::failure::{CommandFailure, FailureKind};
-use sdtd_host::host_problems;
 use sdtd_model::event::{RunPhase, RunSummary};
+use sdtd_monitor::{FindingKind, assess_once, examine_cluster, is_healthy, list_notes, summarize};
 use sdtd_run::apply::VerificationMarker;
-use sdtd_run::observe::observe_majority;
+use sdtd_run::observe::{observe_majority, observe_reachable};
 use sdtd_run::verify::{instance_summaries, verify_cluster};
 
 use crate::cli::args::global::GlobalArgs;
@@ -42,16 +43,34 @@ pub(crate) async fn run_verify_command(global: &GlobalArgs, args: &VerifyArgs) -
 
     run.events.emit_phase(RunPhase::Verify);
     let prober = run.session.create_prober(view);
-    let missing = host_problems(&observed.missing);
-    if !verify_cluster(&prober, &run.events).await || !missing.is_empty() {
-        drop(prober);
-        let failure = CommandFailure::of_problems(FailureKind::Unverified, missing);
-        return Err(run.fail(failure, "the verification failed").await);
+    let failed_checks = verify_cluster(&prober, &run.events).await;
+    if failed_checks.is_empty() && observed.missing.is_empty() {
+        VerificationMarker::in_folder(&run.state_folder()).clear();
     }
-    VerificationMarker::in_folder(&run.state_folder()).clear();
 
-    let (instances, _) = instance_summaries(&prober).await;
+    // The checks may have waited for instances that were still starting.
+    let session = run.session.without_events();
+    let observed = observe_reachable(&session).await;
+    let ((mut snapshot, _), (instances, _)) = tokio::join!(
+        Box::pin(examine_cluster(&session, &observed)),
+        instance_summaries(&prober)
+    );
     drop(prober);
+    snapshot.failed_checks = failed_checks;
+    let mut findings = assess_once(&snapshot);
+
+    if !is_healthy(&findings) {
+        let sentence = summarize(observed.cluster.name.as_str(), &snapshot, &findings);
+        // The failed checks were reported as they ended.
+        findings.retain(|finding| finding.kind != FindingKind::CheckFailed);
+        let failure = CommandFailure::of_problems(FailureKind::Unverified, list_notes(&findings));
+        return Err(run
+            .fail(failure, &format!("the verification failed. {sentence}"))
+            .await);
+    }
+    for note in list_notes(&findings) {
+        run.events.emit_warning(note);
+    }
     let summary = RunSummary {
         headline: "verified".to_owned(),
         instances,

@@ -22,6 +22,7 @@ pub fn run_reference_command(
         "commands" => help::command_reference(root),
         "exit-codes" => help::exit_code_reference(),
         "errors" => crate::report::error_reference(),
+        "findings" => sdtd_monitor::finding_reference(),
         "drills" => sdtd_drill::drill_reference(),
         _ => sdtd_inventory::inventory_reference(&catalog),
     })

@@ -17,15 +17,15 @@ use sdtd_driver::TopicInfo;
 use sdtd_inventory::PARTITION_LIMITS;
 use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Problem, RunSummary, SCHEMA_VERSION};
+use sdtd_model::event::{EventKind, Problem, SCHEMA_VERSION};
 use sdtd_model::id::ServiceName;
+use sdtd_monitor::{BrokerHosts, count_blocked_partitions};
 use sdtd_plan_model::{ClusterView, ResourceChange, ServiceChange, TopicChange};
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_majority;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::{InventoryArg, InventoryOption};
-use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::context::live_cluster::with_services;
 use crate::cli::context::operator::ask_to_continue;
@@ -35,7 +35,6 @@ use crate::cli::context::topic_lookup::take_topic;
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::CommandResult;
 use crate::cli::output::output_error;
-use crate::exit_code::exit_code;
 use crate::report::{self, standard_output};
 
 use self::elect::{ElectArgs, join_ids, run_elect_command};
@@ -190,14 +189,7 @@ pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -
         Ok(observed) => run_topic_subcommand(global, &command, &run, &observed).await,
         Err(failure) => Err(failure.into()),
     };
-    let exit = result
-        .as_ref()
-        .map_or_else(|error| exit_code(error.kind()), |()| 0);
-    run.finish_with_summary(RunSummary {
-        exit,
-        ..RunSummary::default()
-    })
-    .await;
+    run.finish_silently(&result).await;
     result
 }
 
@@ -219,7 +211,7 @@ async fn run_topic_subcommand(
             Ok(print_topics(global, &topics)?)
         }
         TopicsCommand::Describe { name, .. } => {
-            let hosts = BrokerHosts::of_service(&handle);
+            let hosts = BrokerHosts::of_service(&handle.prober.view, &handle.service);
             Ok(print_topic(
                 global,
                 &handle.find_topic(name).await?,
@@ -446,6 +438,7 @@ async fn confirm_and_change_topics(
     service: &ServiceHandle,
     wanted: BTreeMap<String, DesiredTopic>,
 ) -> CommandResult {
+    check_replication(service, &wanted)?;
     let topics = service.driver.require_topics()?;
     let changes = topics
         .compare_topics(service.driver_request(), &wanted)
@@ -471,9 +464,7 @@ async fn confirm_and_change_topics(
         )?);
     }
 
-    for line in &lines {
-        print_planned_change(global, line)?;
-    }
+    show_planned_changes(global, run, &lines)?;
     ask_to_continue(global, run).await?;
 
     run.change_service(observed, async || {
@@ -533,9 +524,7 @@ async fn confirm_and_delete_topics(
     names: &[String],
 ) -> CommandResult {
     let lines = describe_deletions(service, names).await?;
-    for line in &lines {
-        print_planned_change(global, line)?;
-    }
+    show_planned_changes(global, run, &lines)?;
     ask_to_continue(global, run).await?;
     let topics = service.driver.require_topics()?;
 
@@ -572,16 +561,55 @@ async fn describe_deletions(
     Ok(lines)
 }
 
-/// Prints a change that the user is about to confirm; with `--json` as a note on standard error.
-fn print_planned_change(global: &GlobalArgs, line: &str) -> Result<(), CommandFailure> {
-    let mut out = standard_output();
-    // The present values of settings come from a broker.
-    let line = &report::remove_control_characters(line);
-    if global.json {
-        report::print_note(&out.secret_mask().mask_text(line));
+/// Refuses more replicas than there are brokers, before the user is asked to confirm.
+fn check_replication(
+    service: &ServiceHandle,
+    wanted: &BTreeMap<String, DesiredTopic>,
+) -> Result<(), CommandFailure> {
+    let brokers = service
+        .prober
+        .view
+        .client_facing_instances(&service.service)
+        .count();
+    let mut topics = wanted.iter();
+    let Some((name, topic)) = topics
+        .find(|(_, topic)| usize::try_from(topic.replication).is_ok_and(|count| count > brokers))
+    else {
         return Ok(());
+    };
+    let cause = format!(
+        "topic {name} can't have {} replicas on {}",
+        topic.replication,
+        report::count_noun(brokers, "broker")
+    );
+    let help = format!("choose at most {brokers}, or add brokers with `sdtd scale`");
+    let problem = Problem::new(ErrorCode::TooFewMembersForReplicas, cause).with_help(help);
+    Err(CommandFailure::new(FailureKind::Refused, problem))
+}
+
+/// Prints the planned changes, with `--json` to standard error, and adds them to the run's log.
+fn show_planned_changes(
+    global: &GlobalArgs,
+    run: &CommandRun,
+    lines: &[String],
+) -> Result<(), CommandFailure> {
+    run.events.emit(EventKind::Planned {
+        text: lines.join("\n"),
+        steps: lines.len(),
+        unchanged: 0,
+    });
+
+    let mut out = standard_output();
+    for line in lines {
+        // The present values of settings come from a broker.
+        let line = &report::remove_control_characters(line);
+        if global.json {
+            report::print_note(&out.secret_mask().mask_text(line));
+        } else {
+            out.write_line(line).map_err(output_error)?;
+        }
     }
-    out.write_line(line).map_err(output_error)
+    Ok(())
 }
 
 /// Prints how a change of topics ended: `document` with `--json`, else `text`.

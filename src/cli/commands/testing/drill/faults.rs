@@ -341,7 +341,7 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
         && let (Some(verdict), Some(pause_ms)) = (&report.verdict, report.pause_ms)
     {
         text = format!(
-            "{text}; acknowledged {}, lost {}, writes paused {:.1} s",
+            "{text}; acknowledged {}, lost {}, writes paused {:.1} s, in the drill's own topic",
             group_digits(verdict.acked, ","),
             count_lost_messages(verdict).map_or("unknown".to_owned(), |lost| lost.to_string()),
             (pause_ms / 100) as f64 / 10.0

@@ -1,59 +1,46 @@
 //! `sdtd watch`: checks the cluster every few minutes, and sends each alert once, and one message
 //! when it is over.
 //!
-//! 1. A check polls until every new alert with a delay of at most a minute has fired or cleared.
-//! 2. While a run of sdtd holds the cluster's lock, a check sends only alerts that no run causes.
-//! 3. Sent alerts are recorded in a file, so separate checks from a timer behave like one process.
+//! 1. Sent alerts are recorded in a file, so separate checks from a timer behave like one process.
 //!    The next check retries failed deliveries.
-//! 4. Checks go on during a backup. With `--once` the backup comes first, so that the check reports
+//! 2. Checks go on during a backup. With `--once` the backup comes first, so that the check reports
 //!    its failure.
-//! 5. The heartbeat follows a check that has reached a host, and has told the user of all alerts.
-
-mod backup_command;
-mod backup_schedule;
+//! 3. The heartbeat follows a check that has reached a host, and has told the user of all alerts.
 
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::Args;
-use serde::{Deserialize, Serialize};
 
 use crate::failure::{CommandFailure, FailureKind};
+use sdtd_backup::{read_json_or_default, update_lagging_hosts, write_json_atomically};
 use sdtd_model::unix_time_seconds;
-use sdtd_monitor::{
-    Alert, AlertChange, AlertKind, AlertTracker, ClusterSnapshot, Collector, OpenAlerts,
-};
-use sdtd_run::RunError;
+use sdtd_monitor::{AlertChange, Finding, FindingKind, Severity, WatchMemory};
 use sdtd_run::observe::observe_reachable;
-use sdtd_run::prepare::{DeployOptions, PackagePolicy, RequestedAction, prepare_plan};
 use sdtd_traffic::{format_local_time, now_ms, parse_duration};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::inventory::{OpenedInventory, open_inventory_to_look};
-use crate::cli::context::live_cluster::{begin_silent_run, start_health_collector};
-use crate::cli::context::run::CommandRun;
+use crate::cli::context::live_cluster::begin_silent_run;
 use crate::cli::context::termination::TerminationSignals;
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::{output_error, print_text};
 use crate::report::notification::{
-    AlertNotification, AlertSender, call_heartbeat, load_alert_memory, parse_secret_url,
-    save_alert_memory,
+    AlertNotification, AlertSender, call_heartbeat, parse_secret_url,
 };
 use crate::report::{print_failure, print_note, standard_output};
 
-use self::backup_schedule::{BackupSchedule, update_lagging_hosts};
+use super::watch_backups::BackupArgs;
 
-/// The longest delay of an alert for which a check waits; longer ones span several checks.
-const MAX_ALERT_WAIT_S: u64 = 60;
+/// The file in the cluster's state folder that has the [`WatchMemory`].
 const MEMORY_FILE: &str = "watch.json";
 
 #[derive(Debug, Args)]
 pub struct WatchArgs {
     #[command(flatten)]
     inventory: InventoryArg,
-    /// Check once and end, for a timer; the exit code is 4 while an alert is open.
+    /// Check once and end, for a timer; the exit code is 4 while an alert is open, or `sdtd status` has it.
     #[arg(long)]
     once: bool,
     /// The pause between two checks.
@@ -80,7 +67,7 @@ pub struct WatchArgs {
     #[arg(long)]
     test: bool,
     #[command(flatten)]
-    backups: BackupSchedule,
+    backups: BackupArgs,
 }
 
 /// Where the results of checks go.
@@ -115,14 +102,6 @@ impl Recipients {
         }
         Ok(())
     }
-}
-
-/// The tracked conditions and the open alerts that one check passes on to the next.
-/// They are in the file `watch.json` of the cluster's state folder.
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct WatchMemory {
-    tracker: AlertTracker,
-    open: OpenAlerts,
 }
 
 /// Runs `sdtd watch`.
@@ -207,8 +186,9 @@ async fn send_inventory_alert(
     path: &Path,
     failure: &CommandFailure,
 ) -> Result<(), CommandFailure> {
-    let mut memory: WatchMemory = load_alert_memory(path);
-    let alert = unknown_drift_alert(failure);
+    let mut memory: WatchMemory = read_json_or_default(path);
+    let cause = standard_output().format_text(&failure.to_string());
+    let alert = Finding::new(FindingKind::DriftUnknown, "").with_cause(cause);
     if memory.open.0.iter().any(|open| open.kind == alert.kind) {
         return Ok(());
     }
@@ -221,16 +201,9 @@ async fn send_inventory_alert(
     if delivery.is_sent {
         memory.open.record_sent_change(change);
     }
-    save_alert_memory(path, &memory).with_context(|| format!("can't write {}", path.display()))?;
+    write_json_atomically(path, &memory)?;
     print_notification(global, &delivery.notification)?;
     Ok(delivery.result?)
-}
-
-fn unknown_drift_alert(failure: &CommandFailure) -> Alert {
-    Alert {
-        cause: standard_output().format_text(&failure.to_string()),
-        ..Alert::new(AlertKind::DriftUnknown, "")
-    }
 }
 
 /// Checks health and drift, and sends the alerts that began or ended. Fails if one is open or can't
@@ -244,45 +217,21 @@ async fn check_cluster(
     let run = begin_silent_run(global, opened, "watch").await?;
     let cluster = run.session.inventory.name.to_string();
     let path = run.state_folder().join(MEMORY_FILE);
-    let mut memory: WatchMemory = load_alert_memory(&path);
+    let mut memory: WatchMemory = read_json_or_default(&path);
 
     let observed = observe_reachable(&run.session).await;
-    update_lagging_hosts(&run, &observed).await;
-    let collector = start_health_collector(&run, &observed);
-    let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
-    let mut current = memory.tracker.current_alerts().to_vec();
-
-    // A plan would also start stopped instances, so it indicates drift only if there is no outage.
-    // The plan also lacks hosts that only the collector has reached, as after this machine's boot.
-    let can_plan = !snapshot.has_active_run()
-        && run.session.fleet.missing().is_empty()
-        && !current.iter().any(|alert| alert.kind.is_outage());
-    let open = memory.open.0.iter();
-    let earlier_drift = open
-        .filter(|alert| alert.kind == AlertKind::ClusterDrifted)
-        .cloned();
-    if can_plan {
-        match find_drift(&run).await {
-            Ok(drift) => current.extend(drift),
-            Err(failure) => {
-                current.extend(earlier_drift);
-                current.push(unknown_drift_alert(&failure));
-            }
-        }
-    } else {
-        current.extend(earlier_drift);
+    for problem in update_lagging_hosts(&run.session, &observed).await {
+        print_note(&problem.cause);
     }
-    current.extend(backup_schedule::read_backup_alerts(&run.state_folder()));
-
-    // A run may have begun while the plan was made.
-    let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();
-    drop(collector);
+    let checking = memory.check_cluster(&run.session, &observed, args.alert_after);
+    let snapshot = Box::pin(checking).await;
     run.close().await;
 
     let sender = &recipients.alerts;
     let mut result = Ok(());
     let mut objection = None;
-    for change in sender.list_due_changes(&memory.open, &current, &snapshot, has_active_run) {
+    let (current, now) = (memory.tracker.current_findings(), unix_time_seconds());
+    for change in (memory.open).list_changes(current, &snapshot, args.alert_after, now) {
         let delivery = sender.send(AlertNotification::new(&cluster, &change)).await;
         if delivery.is_sent {
             memory.open.record_sent_change(change);
@@ -294,8 +243,13 @@ async fn check_cluster(
             .and(print_notification(global, &delivery.notification));
     }
 
-    save_alert_memory(&path, &memory).with_context(|| format!("can't write {}", path.display()))?;
-    print_check(global, has_active_run, &memory.open.0)?;
+    write_json_atomically(&path, &memory)?;
+    let mut shown = memory.tracker.list_shown_findings(now);
+    shown.retain(|finding| {
+        finding.severity != Severity::Notice
+            && (memory.open.0.iter()).all(|open| open.key() != finding.key())
+    });
+    print_check(global, snapshot.has_active_run(), &memory.open.0, &shown)?;
 
     if snapshot.hosts.iter().all(|host| host.usage.is_none()) {
         objection = Some("no host answers");
@@ -303,61 +257,11 @@ async fn check_cluster(
         objection = Some("an alert is open, and there is no `--webhook` or `--command` to send it");
     }
     result.and(recipients.send_heartbeat(objection).await)?;
-    if memory.open.0.is_empty() {
+    if memory.open.0.is_empty() && sdtd_monitor::is_healthy(&shown) {
         Ok(())
     } else {
         Err(CommandError::Reported(FailureKind::Unverified))
     }
-}
-
-/// Samples into `tracker` until new alerts with a short delay have fired or cleared, and returns
-/// the last snapshot. It does not wait while a run is active.
-async fn wait_for_pending_alerts(
-    collector: &Collector,
-    args: &WatchArgs,
-    tracker: &mut AlertTracker,
-) -> ClusterSnapshot {
-    let mut snapshot = collector.snapshot_with_rates().await;
-    let deadline = unix_time_seconds() + 2 * MAX_ALERT_WAIT_S;
-    loop {
-        let now = unix_time_seconds();
-        tracker.add_snapshot(&snapshot, now);
-        if snapshot.has_active_run() {
-            tracker.forget_alerts_caused_by_runs();
-            return snapshot;
-        }
-        let is_pending = tracker.current_alerts().iter().any(|alert| {
-            let delay_s = alert.effective_delay_s(args.alert_after);
-            delay_s <= MAX_ALERT_WAIT_S && !alert.has_lasted(delay_s, now)
-        });
-        if !is_pending || now >= deadline {
-            return snapshot;
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        snapshot = collector.snapshot();
-    }
-}
-
-/// Returns an alert if a deploy would change something, or would be refused.
-async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
-    let request = RequestedAction::Deploy(DeployOptions::default()).into();
-    let session = run.session.without_events();
-    let cause = match prepare_plan(&session, &request, PackagePolicy::OnlyName).await {
-        Ok(prepared) if prepared.plan.is_empty() => return Ok(None),
-        Ok(prepared) => {
-            let titles = prepared.plan.waves.iter().map(|wave| wave.title.clone());
-            format!(
-                "a deploy would: {}",
-                sdtd_model::text_for_people::join_first(titles, 3, "; ")
-            )
-        }
-        Err(error @ RunError::Refused(_)) => error.to_string(),
-        Err(error) => return Err(error.into()),
-    };
-    Ok(Some(Alert {
-        cause,
-        ..Alert::new(AlertKind::ClusterDrifted, "")
-    }))
 }
 
 fn print_notification(
@@ -376,21 +280,20 @@ fn print_notification(
 fn print_check(
     global: &GlobalArgs,
     has_active_run: bool,
-    open: &[Alert],
+    open: &[Finding],
+    waiting: &[Finding],
 ) -> Result<(), CommandFailure> {
     if global.quiet || global.json {
         return Ok(());
     }
-    let result = match open {
+    let list =
+        |findings: &[Finding]| Vec::from_iter(findings.iter().map(Finding::sentence)).join("; ");
+    let result = match (open, waiting) {
         _ if has_active_run => "a run of sdtd is under way".to_owned(),
-        [] => "no alerts".to_owned(),
-        _ => format!(
-            "open: {}",
-            open.iter()
-                .map(Alert::sentence)
-                .collect::<Vec<_>>()
-                .join("; ")
-        ),
+        ([], []) => "no alerts".to_owned(),
+        (_, []) => format!("open: {}", list(open)),
+        ([], _) => format!("no alerts yet for: {}", list(waiting)),
+        _ => format!("open: {}; no alerts yet for: {}", list(open), list(waiting)),
     };
     print_text(&format!("{}  {result}", format_local_time(now_ms())))
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use sdtd_driver::messaging::BrokerAddress;
 use sdtd_driver::{PartitionInfo, TopicInfo, WriteObstacle};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::HostName;
+use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::join_first;
-
-use super::service_handle::ServiceHandle;
+use sdtd_plan_model::ClusterView;
 
 /// How many partitions of a topic are named in one note.
 const MAX_NAMED_PARTITIONS: usize = 10;
@@ -17,10 +17,20 @@ const MAX_NAMED_PARTITIONS: usize = 10;
 pub struct BrokerHosts(BTreeMap<i32, HostName>);
 
 impl BrokerHosts {
+    pub(crate) fn of_brokers(brokers: &[BrokerAddress]) -> Self {
+        Self(
+            brokers
+                .iter()
+                .map(|broker| (broker.id, broker.instance.host.clone()))
+                .collect(),
+        )
+    }
+
     /// Collects the hosts of a service's brokers.
-    pub fn of_service(handle: &ServiceHandle) -> Self {
+    #[must_use]
+    pub fn of_service(view: &ClusterView, service: &ServiceName) -> Self {
         let mut hosts = BTreeMap::new();
-        for broker in handle.prober.view.client_facing_instances(&handle.service) {
+        for broker in view.client_facing_instances(service) {
             if let Some(id) = broker.number.and_then(|number| i32::try_from(number).ok()) {
                 hosts.insert(id, broker.id.host.clone());
             }
@@ -29,12 +39,14 @@ impl BrokerHosts {
     }
 
     /// Returns the name of a broker's host, or `broker 7` if the inventory has no such broker.
+    #[must_use]
     pub fn name_of(&self, broker: i32) -> String {
         let host = self.0.get(&broker);
         host.map_or_else(|| format!("broker {broker}"), ToString::to_string)
     }
 
     /// Describes why a partition rejects writes; `None` if it is writable.
+    #[must_use]
     pub fn describe_obstacle(
         &self,
         topic: &TopicInfo,
@@ -55,6 +67,7 @@ impl BrokerHosts {
     }
 
     /// Returns a note for each reason why partitions of a topic reject writes.
+    #[must_use]
     pub fn blocked_partition_notes(&self, topic: &TopicInfo) -> Vec<Problem> {
         let mut by_reason: BTreeMap<String, Vec<&PartitionInfo>> = BTreeMap::new();
         for partition in &topic.partitions {
@@ -115,6 +128,7 @@ fn last_in_sync_replicas(partition: &PartitionInfo) -> &[i32] {
 }
 
 /// Counts the partitions of a topic that reject writes.
+#[must_use]
 pub fn count_blocked_partitions(topic: &TopicInfo) -> usize {
     let partitions = topic.partitions.iter();
     partitions

@@ -5,24 +5,20 @@
 //! 2. A failure is kept in the same file, from which the checks raise the alert.
 //! 3. The command has a process group of its own, which ends with a timeout or with `sdtd watch`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, kill_process_group};
-use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::ChildStdout;
 use tracing::debug;
 
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::units::format_rough_duration;
-use sdtd_model::unix_time_seconds;
-use sdtd_monitor::{Alert, AlertKind};
 
-use crate::report::notification::{load_alert_memory, save_alert_memory};
-use crate::report::{SecretMask, remove_control_characters};
+use super::memory::{CommandMemory, ScheduleFailure};
 
 /// How long a command may take to end after SIGTERM; restic releases its locks meanwhile.
 const TERMINATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,34 +30,6 @@ const MAX_OUTPUT_BYTES: usize = 16 << 10;
 /// How much of the output's end an alert shows.
 const MAX_SHOWN_CHARACTERS: usize = 400;
 
-/// The content of `backup-command.json` in the cluster's state folder.
-#[derive(Default, Serialize, Deserialize)]
-struct CommandMemory {
-    /// The digest of the command and the backup of the last success. A command may hold a secret.
-    done: String,
-    /// The alert about the last run, if that has failed.
-    alert: Option<Alert>,
-}
-
-fn memory_file(state_folder: &Path) -> PathBuf {
-    state_folder.join("backup-command.json")
-}
-
-/// Reads the alert about a failed command.
-pub(super) fn read_command_alert(state_folder: &Path) -> Option<Alert> {
-    load_alert_memory::<CommandMemory>(&memory_file(state_folder)).alert
-}
-
-/// Ends the alert about a command that is no longer scheduled.
-pub(super) fn forget_command(state_folder: &Path) -> anyhow::Result<()> {
-    if read_command_alert(state_folder).is_none() {
-        return Ok(());
-    }
-    let path = memory_file(state_folder);
-    save_alert_memory(&path, &CommandMemory::default())
-        .with_context(|| format!("can't write {}", path.display()))
-}
-
 /// The command for one backup on this machine.
 pub(super) struct BackupCommand<'a> {
     pub script: &'a str,
@@ -70,6 +38,8 @@ pub(super) struct BackupCommand<'a> {
     /// The name of the backup in that folder.
     pub backup: &'a str,
     pub timeout: Duration,
+    /// Removes secrets and control characters from a text.
+    pub sanitize: fn(&str) -> String,
 }
 
 impl BackupCommand<'_> {
@@ -79,10 +49,9 @@ impl BackupCommand<'_> {
     /// # Errors
     /// When the result can't be saved. A failed command is no error here.
     pub(super) async fn run_if_due(&self, state_folder: &Path) -> anyhow::Result<bool> {
-        let path = memory_file(state_folder);
         let backup = self.folder.join(self.backup);
         let digest = sha256_hex(&format!("{}\0{}", self.script, backup.display()));
-        if load_alert_memory::<CommandMemory>(&path).done == digest {
+        if CommandMemory::read(state_folder).done == digest {
             return Ok(false);
         }
 
@@ -94,15 +63,14 @@ impl BackupCommand<'_> {
             },
             Err(error) => CommandMemory {
                 done: String::new(),
-                alert: Some(Alert {
-                    cause: describe_failure(&error, &output),
-                    since: unix_time_seconds(),
-                    ..Alert::new(AlertKind::BackupCommandFailed, "")
-                }),
+                alert: Some(ScheduleFailure::new(describe_failure(
+                    &error,
+                    &output,
+                    self.sanitize,
+                ))),
             },
         };
-        save_alert_memory(&path, &memory)
-            .with_context(|| format!("can't write {}", path.display()))?;
+        memory.write(state_folder)?;
         Ok(memory.alert.is_none())
     }
 
@@ -175,10 +143,9 @@ async fn keep_end_of_output(mut stdout: ChildStdout, end: &mut Vec<u8>) {
 }
 
 /// Returns why a command has failed, and the end of its output as one line without secrets.
-fn describe_failure(error: &anyhow::Error, output: &[u8]) -> String {
-    let output = SecretMask::default().mask_for_sharing(&String::from_utf8_lossy(output));
-    let words: Vec<&str> = output.split_whitespace().collect();
-    let line = remove_control_characters(&words.join(" "));
+fn describe_failure(error: &anyhow::Error, output: &[u8], sanitize: fn(&str) -> String) -> String {
+    let output = sanitize(&String::from_utf8_lossy(output));
+    let line = Vec::from_iter(output.split_whitespace()).join(" ");
     match line.char_indices().nth_back(MAX_SHOWN_CHARACTERS) {
         Some((start, _)) => format!("{error:#}: …{}", &line[start..]),
         None if line.is_empty() => format!("{error:#}"),
@@ -198,9 +165,10 @@ mod tests {
             folder: folder.path(),
             backup: "b",
             timeout: Duration::from_secs(timeout_s),
+            sanitize: sdtd_model::secret::mask_all,
         };
         command.run_if_due(folder.path()).await.unwrap();
-        let cause = read_command_alert(folder.path()).map(|alert| alert.cause);
+        let cause = super::super::read_command_failure(folder.path()).map(|alert| alert.cause);
         (folder, cause)
     }
 
