@@ -222,7 +222,7 @@ fn cluster_with(kind: FindingKind) -> ClusterSnapshot {
         Kind::ReplicasMissing => cluster.topics[0].partitions[0].info.in_sync = vec![3],
         Kind::GroupBeyondEnd => cluster.groups[0].partitions[0].is_beyond_end = true,
         Kind::GroupFallsBehind => {
-            cluster.groups[0].lag = Some(50);
+            cluster.groups[0].lag = Some(60);
             cluster.groups[0].partitions[0].end = Some(150);
         }
         Kind::ConnectorDown => set_connector_state(cluster, "failed"),

@@ -179,7 +179,7 @@ fn a_login_token_is_single_use() {
     let page = dashboard
         .request("GET /", &[&cookie, "Accept-Language: fr-FR"], "")
         .text();
-    assert!(page.contains("est à l’arrêt"), "{page}");
+    assert!(page.contains("est pas déployé"), "{page}");
     assert_eq!(
         dashboard
             .request("GET /", &[&format!("{cookie}0")], "")

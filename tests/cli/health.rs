@@ -16,7 +16,6 @@ settings:
 roles:
   server:
     count: everywhere
-    data: {}
     files: [{ template: start.sh.j2, path: "{{ paths.config }}/start.sh" }]
     run: { command: [/bin/sh, "{{ paths.config }}/start.sh"], stop_within: 5 }
     status: { health: [{ exec: { hook: hooks/healthy.sh } }] }
@@ -119,6 +118,19 @@ fn what_was_never_deployed_or_is_destroyed_is_not_deployed_in_all_views() {
 }
 
 #[test]
+fn an_inventory_that_a_deploy_would_refuse_is_not_well() {
+    let cluster = Cluster::deploy(7, "idler: {}");
+    let with_data = DESCRIPTOR.replace("count: everywhere", "count: everywhere\n    data: {}");
+    cluster.cli.write("my/idler/service.yaml", &with_data);
+    cluster.run("deploy").assert_success();
+
+    cluster.write_inventory(&["a", "b"], "idler: {}");
+
+    let status = cluster.run("status");
+    status.assert_contains(&["differs from its inventory", "can't change on a running"]);
+}
+
+#[test]
 fn an_unfinished_restore_is_a_fault_in_all_views_also_on_the_hosts() {
     let services = format!("idler: {{}}, dashboard: {{ password: {PASSWORD} }}");
     let cluster = Cluster::deploy(2, &services);
@@ -146,7 +158,12 @@ fn a_failed_start_shows_the_output_of_its_own_process() {
     assert_ne!(deployed.code, Some(0));
     let dashboard = cluster.start_dashboard();
     for shown in [
-        deployed.combined(),
+        deployed
+            .combined()
+            .split_once("Applying")
+            .unwrap()
+            .1
+            .to_owned(),
         cluster.run("status").combined(),
         cluster.run("logs").combined(),
         dashboard.wait_for_text("/", reason),

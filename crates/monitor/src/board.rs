@@ -12,18 +12,11 @@ use sdtd_model::id::HostName;
 use sdtd_model::units::DAY;
 use sdtd_plan_model::ClusterView;
 
-use crate::health::FindingKind;
-
-/// The temperature at which a Raspberry Pi starts throttling, in degrees Celsius.
-const THROTTLE_TEMPERATURE_C: u64 = 80;
 /// The bits of `get_throttled` for under-voltage: now, and since the boot.
 const UNDER_VOLTAGE_BITS: u32 = 1 | 1 << 16;
 /// The bits of `get_throttled` for a processor that is currently capped or throttled. The soft
 /// temperature limit is ignored, since a Raspberry Pi 3B+ reaches it under any load.
 const THROTTLED_BITS: u32 = 0b110;
-/// The terabytes a year from which a card wears fast. An idle host writes about one; see
-/// `docs/concepts/card-wear.md`.
-const HEAVY_WEAR_TB: u64 = 5;
 /// The maximum number of units that are read from one host.
 const MAX_UNITS: usize = 256;
 
@@ -50,14 +43,14 @@ impl HostOutage {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BoardSigns {
-    under_voltage: bool,
-    throttled: bool,
-    degrees: u64,
-    read_only: bool,
-    disk_errors: u64,
-    unsynchronized: bool,
+    pub(crate) under_voltage: bool,
+    pub(crate) throttled: bool,
+    pub(crate) degrees: u64,
+    pub(crate) read_only: bool,
+    pub(crate) disk_errors: u64,
+    pub(crate) unsynchronized: bool,
     /// The terabytes that the busiest SD card takes in a year, at its mean rate since the boot.
-    card_tb_per_year: u64,
+    pub(crate) card_tb_per_year: u64,
     /// The units that were installed after the outage.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) newer_units: BTreeSet<String>,
@@ -114,32 +107,6 @@ impl BoardSigns {
             self.outage = Some(self.outage.map_or(outage, |known| known.merge(outage)));
         }
     }
-
-    /// Returns each kind of finding about boards, most severe first, with its value if it applies to this
-    /// board.
-    pub(crate) fn by_kind(&self) -> [(FindingKind, Option<u64>); 7] {
-        [
-            (FindingKind::RootReadOnly, self.read_only.then_some(1)),
-            (
-                FindingKind::DiskErrors,
-                Some(self.disk_errors).filter(|n| *n > 0),
-            ),
-            (FindingKind::UnderVoltage, self.under_voltage.then_some(1)),
-            (
-                FindingKind::HostHot,
-                Some(self.degrees).filter(|n| *n >= THROTTLE_TEMPERATURE_C),
-            ),
-            (FindingKind::HostThrottled, self.throttled.then_some(1)),
-            (
-                FindingKind::ClockNotSynchronized,
-                self.unsynchronized.then_some(1),
-            ),
-            (
-                FindingKind::CardWear,
-                Some(self.card_tb_per_year).filter(|n| *n >= HEAVY_WEAR_TB),
-            ),
-        ]
-    }
 }
 
 /// Returns the shell text that defines the function `print_board` for a host.
@@ -152,34 +119,4 @@ pub(crate) fn board_function(view: &ClusterView, host: &HostName) -> String {
         quote(&units_state),
         include_str!("board.sh")
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn kinds_of(lines: &[&str]) -> Vec<FindingKind> {
-        let mut signs = BoardSigns::default();
-        lines.iter().for_each(|line| signs.add_line(line));
-        let found = signs.by_kind().into_iter();
-        found
-            .filter_map(|(kind, value)| value.map(|_| kind))
-            .collect()
-    }
-
-    #[test]
-    fn errors_remount_ro_option_does_not_count_as_read_only() {
-        assert_eq!(kinds_of(&["root rw,errors=remount-ro"]), []);
-        assert_eq!(
-            kinds_of(&["root rw,emergency_ro"]),
-            [FindingKind::RootReadOnly]
-        );
-    }
-
-    #[test]
-    fn past_under_voltage_counts_and_past_throttling_does_not() {
-        assert_eq!(kinds_of(&["throttled 50000"]), [FindingKind::UnderVoltage]);
-        assert_eq!(kinds_of(&["throttled e0000"]), []);
-        assert_eq!(kinds_of(&["throttled 40004"]), [FindingKind::HostThrottled]);
-    }
 }

@@ -16,8 +16,10 @@ use sdtd_driver::messaging::{
 use sdtd_model::event::Problem;
 use sdtd_plan::Workloads;
 
-use crate::consumer_progress::MAX_MESSAGE_AGE_MS;
 use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
+
+/// The age beyond which a message should have been consumed.
+const MAX_MESSAGE_AGE_MS: i64 = 60_000;
 
 /// How long a single sample may take, before `--patience` multiplies it.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,8 +12,6 @@ use sdtd_plan::Subscription;
 use crate::broker_sampler::FullSample;
 use crate::sample_history::SampleWindow;
 
-/// The age beyond which a message should have been consumed.
-pub(crate) const MAX_MESSAGE_AGE_MS: i64 = 60_000;
 /// How long an offset must stand still; longer than the commit intervals that the catalog sets.
 pub(crate) const MIN_STALL: Duration = Duration::from_secs(7);
 

@@ -75,6 +75,8 @@ pub struct DeploymentState {
     pub taken: Vec<Problem>,
     /// What the facts alone show.
     pub notes: StatusNotes,
+    /// Why the members that the inventory wants can't be deployed.
+    pub refused_members: Vec<Problem>,
     /// The notes on hosts that the inventory no longer lists.
     pub leaving: Vec<Problem>,
     /// The notes on security.
@@ -132,6 +134,7 @@ impl DeploymentState {
             .iter()
             .filter(|(_, error)| !error.is_out_of_reach());
         let folder = &session.config.state_folder;
+        let placement = session.planned_placement(observed);
         Self {
             is_deployed: observed.facts.is_empty()
                 || observed.facts.values().any(|host| host.record.is_some()),
@@ -146,7 +149,8 @@ impl DeploymentState {
                 .collect(),
             taken: taken_host_refusals(&observed.cluster, &observed.facts),
             notes: status_notes(session.plan_input(observed)),
-            leaving: observed.removed_host_notes(&session.planned_placement(observed)),
+            leaving: observed.removed_host_notes(&placement),
+            refused_members: placement.refused,
             is_unverified: VerificationMarker::in_folder(folder).is_set(),
             backup_failure: read_backup_failure(folder),
             backup_command_failure: read_command_failure(folder),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use sdtd_model::text_for_people::join_first;
 
+use crate::board::BoardSigns;
 use crate::cluster_snapshot::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::deadlines::CertificatePurpose;
 use crate::host_usage::HostUsage;
@@ -13,6 +14,11 @@ use super::Evidence;
 use super::finding::Finding;
 use super::kinds::FindingKind;
 
+/// The temperature at which a Raspberry Pi starts throttling, in degrees Celsius.
+const THROTTLE_TEMPERATURE_C: u64 = 80;
+/// The terabytes a year from which a card wears fast. An idle host writes about one; see
+/// `docs/concepts/card-wear.md`.
+const HEAVY_WEAR_TB: u64 = 5;
 /// The free fraction below which a data disk is filling up, unless it has `AMPLE_FREE_BYTES`.
 const LOW_DISK_FRACTION: f64 = 0.15;
 const AMPLE_FREE_BYTES: u64 = 10 << 30;
@@ -28,7 +34,7 @@ pub(super) fn judge_hosts(evidence: Evidence<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for host in &snapshot.hosts {
         let Some(usage) = &host.usage else { continue };
-        for (kind, value) in usage.board.by_kind() {
+        for (kind, value) in judge_signs(&usage.board) {
             let finding = value.map(|value| Finding::of_host(kind, &host.name).with_value(value));
             findings.extend(finding.map(|finding| match kind {
                 FindingKind::CardWear => finding.with_cause(describe_writers(snapshot, host)),
@@ -53,6 +59,29 @@ pub(super) fn judge_hosts(evidence: Evidence<'_>) -> Vec<Finding> {
     findings.extend(snapshot.instances.iter().filter_map(judge_metrics));
     findings.extend(judge_certificates(evidence));
     findings
+}
+
+/// Returns each kind of finding about boards, with its value if it applies to this board.
+pub(crate) fn judge_signs(signs: &BoardSigns) -> [(FindingKind, Option<u64>); 7] {
+    let from = |limit: u64, value: u64| (value >= limit).then_some(value);
+    [
+        (FindingKind::RootReadOnly, signs.read_only.then_some(1)),
+        (FindingKind::DiskErrors, from(1, signs.disk_errors)),
+        (FindingKind::UnderVoltage, signs.under_voltage.then_some(1)),
+        (
+            FindingKind::HostHot,
+            from(THROTTLE_TEMPERATURE_C, signs.degrees),
+        ),
+        (FindingKind::HostThrottled, signs.throttled.then_some(1)),
+        (
+            FindingKind::ClockNotSynchronized,
+            signs.unsynchronized.then_some(1),
+        ),
+        (
+            FindingKind::CardWear,
+            from(HEAVY_WEAR_TB, signs.card_tb_per_year),
+        ),
+    ]
 }
 
 fn percent(fraction: f64) -> u64 {
@@ -165,4 +194,34 @@ fn judge_certificates(evidence: Evidence<'_>) -> Vec<Finding> {
             .with_other_help_if(certificate.purpose == CertificatePurpose::Route)
     });
     findings.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kinds_of(lines: &[&str]) -> Vec<FindingKind> {
+        let mut signs = BoardSigns::default();
+        lines.iter().for_each(|line| signs.add_line(line));
+        let found = judge_signs(&signs).into_iter();
+        found
+            .filter_map(|(kind, value)| value.map(|_| kind))
+            .collect()
+    }
+
+    #[test]
+    fn errors_remount_ro_option_does_not_count_as_read_only() {
+        assert_eq!(kinds_of(&["root rw,errors=remount-ro"]), []);
+        assert_eq!(
+            kinds_of(&["root rw,emergency_ro"]),
+            [FindingKind::RootReadOnly]
+        );
+    }
+
+    #[test]
+    fn past_under_voltage_counts_and_past_throttling_does_not() {
+        assert_eq!(kinds_of(&["throttled 50000"]), [FindingKind::UnderVoltage]);
+        assert_eq!(kinds_of(&["throttled e0000"]), []);
+        assert_eq!(kinds_of(&["throttled 40004"]), [FindingKind::HostThrottled]);
+    }
 }

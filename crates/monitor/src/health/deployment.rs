@@ -113,6 +113,9 @@ fn judge_state(state: &DeploymentState) -> Vec<Finding> {
 /// of the inventory count then.
 pub(super) fn judge_drift(snapshot: &ClusterSnapshot, has_fault: bool) -> Option<Finding> {
     let state = snapshot.state.known()?;
+    if !state.refused_members.is_empty() {
+        return Finding::of_notes(FindingKind::ClusterDrifted, &state.refused_members);
+    }
     if let Some(pending) = &state.notes.pending {
         let finding = Finding::of_notes(FindingKind::ClusterDrifted, &[pending.to_note()]);
         return finding.filter(|_| !pending.is_half_done);

@@ -20,6 +20,7 @@ mod summary;
 mod trends;
 mod workloads;
 
+pub(crate) use boards::judge_signs;
 pub use definition::{Effect, KindDefinition, Onset, Severity, Source, Text};
 pub use finding::{Finding, capitalize};
 pub use kinds::FindingKind;

@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 use sdtd_plan_model::{JobReport, ObservedConnector};
 
 use crate::cluster_snapshot::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
-use crate::health::{Finding, FindingKind};
+use crate::health::{Finding, FindingKind, judge_signs};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
 
@@ -213,7 +213,7 @@ fn add_host_metrics(
         writer.add_sample(name, help, value);
     }
 
-    for (kind, value) in usage.board.by_kind() {
+    for (kind, value) in judge_signs(&usage.board) {
         let labels = [("host", host.name.as_str()), ("kind", &format!("{kind:?}"))];
         families.writer_for("sdtd_host_", &labels).add_sample(
             "board_fault",

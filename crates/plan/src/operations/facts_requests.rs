@@ -134,12 +134,15 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
             Ok(Some(desired)) => ask_for_instance(&mut request, context.catalog, &paths, &desired),
             Ok(None) => {}
             // The plan reports the error if the instance is actually placed on this host.
-            Err(error) => debug!(
-                instance = %id,
-                template = %error.template,
-                line = error.line,
-                "asking for no facts of an instance that can't be rendered"
-            ),
+            Err(error) => {
+                debug!(
+                    instance = %id,
+                    template = %error.template,
+                    line = error.line,
+                    "asking only for the unit of an instance that can't be rendered"
+                );
+                request.units.insert(paths.unit_name(id));
+            }
         }
     }
     request
