@@ -23,7 +23,7 @@ pub fn a_lost_quorum_and_a_failed_start_are_explained() {
     run("topics create news --yes").assert_success();
     run("history show").assert_contains(&[
         "sdtd topics create news --yes",
-        "create topic news",
+        "topic news: create",
         "state: done",
     ]);
     let refused = run("topics alter news --replication 9").assert_code(6);

@@ -45,6 +45,9 @@ pub trait MessageClient: Send + Sync {
     /// responds.
     async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem>;
 
+    /// Lists all topics with their settings too, which takes a second request.
+    async fn describe_topics(&self) -> Result<Vec<TopicInfo>, Problem>;
+
     /// Asks one broker for all topics, the partitions that it leads, and the groups that it
     /// coordinates.
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem>;

@@ -180,7 +180,7 @@ async fn add_write_minimums(client: &dyn MessageClient, sample: &mut BrokerSampl
     if partitions.all(|partition| partition.in_sync.len() >= partition.replicas.len()) {
         return;
     }
-    let Ok(Ok(described)) = timeout(SETTINGS_TIMEOUT, client.list_topics()).await else {
+    let Ok(Ok(described)) = timeout(SETTINGS_TIMEOUT, client.describe_topics()).await else {
         debug!("the settings of the topics are not known");
         return;
     };

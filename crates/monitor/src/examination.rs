@@ -174,7 +174,7 @@ impl Collector {
             && self.has_power_outage().await
         {
             let limit = LIST_TOPICS_TIMEOUT * session.config.patience;
-            match timeout(limit, client.list_topics()).await {
+            match timeout(limit, client.describe_topics()).await {
                 Ok(Ok(topics)) => {
                     state.live_view = Some(view_with_topics(session, observed, topics))
                 }

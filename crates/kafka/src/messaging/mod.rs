@@ -43,7 +43,7 @@ use crate::admin::{
 };
 use crate::driver::KafkaDriver;
 use crate::members::CLIENT_PORT_NAME;
-use crate::topics::list::build_topic_info;
+use crate::topics::list::{build_topic_info, list_topics};
 use client::{MessagingClient, retry_temporary_errors};
 use log_tail::LeaderLog;
 
@@ -102,6 +102,10 @@ impl MessageClient for MessagingClient {
         let metadata = self.fetch_metadata(None).await?;
         let topics = metadata.known_topics()?;
         Ok(topics.iter().map(topic_without_settings).collect())
+    }
+
+    async fn describe_topics(&self) -> Result<Vec<TopicInfo>, Problem> {
+        Ok(list_topics(&self.admin_client().await?).await?)
     }
 
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {

@@ -201,6 +201,7 @@ impl Finding {
         }
         let text = match self.cause.as_str() {
             "" => self.sentence(),
+            cause if self.value > 0 => format!("{}; {cause}", self.sentence()),
             cause => format!("{}: {cause}", self.sentence()),
         };
         let problem = Problem::new(self.kind.definition().code, text);

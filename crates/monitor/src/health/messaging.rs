@@ -103,7 +103,7 @@ fn find_missing_replicas(snapshot: &ClusterSnapshot, outages: &[Finding]) -> Opt
         names.extend((degraded > 0).then(|| topic.name.clone()));
     }
     let finding = Finding::new(FindingKind::ReplicasMissing, "").with_value(count as u64);
-    (count > 0).then(|| finding.with_cause(join_first(names, 5, ", ")))
+    (count > 0).then(|| finding.with_cause(format!("they are in {}", join_first(names, 5, ", "))))
 }
 
 /// Returns a note for each topic in which a group's offset is beyond the end of partitions.
