@@ -95,7 +95,7 @@ impl CaseCheck<'_, '_> {
         for (host, facts) in &mut facts {
             facts.memory_mb = case.memory.get(host).copied().unwrap_or(facts.memory_mb);
         }
-        let input = PlanInput::of_facts(&cluster, self.check.catalog, &facts);
+        let input = PlanInput::of_new_hosts(&cluster, self.check.catalog, &facts);
         let mut instances = match self.plan_files(input) {
             Ok(instances) => instances,
             Err(error) => {

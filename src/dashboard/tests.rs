@@ -14,7 +14,7 @@ use sdtd_driver::messaging::{BrokerAddress, TopicPartition};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_monitor::*;
-use sdtd_plan::{BackupRecord, Workloads, parse_unfinished_restores};
+use sdtd_plan::{BackupRecord, StateFile, UnfinishedRestores, Workloads};
 use sdtd_run::Observed;
 use sdtd_run::verify::{FailedCheck, InstanceStatus};
 
@@ -192,7 +192,7 @@ fn cluster_with(kind: FindingKind) -> ClusterSnapshot {
                     usage.deadlines.backups =
                         Some(BackupRecord::from_lines("1", "every 60 since 1"));
                 } else {
-                    let restores = parse_unfinished_restores(r#"{ "bus": { "backup": "bk" } }"#);
+                    let restores = UnfinishedRestores::parse(r#"{ "bus": { "backup": "bk" } }"#);
                     usage.deadlines.restores = restores.unwrap();
                 }
             }
@@ -272,7 +272,8 @@ fn print_status(snapshot: &ClusterSnapshot, findings: &[Finding]) -> (String, Va
         facts: sdtd_facts::Facts::new(),
         missing: Vec::new(),
         lost: Vec::new(),
-        disputes: Vec::new(),
+        state: sdtd_plan::ClusterState::default(),
+        now: NOW,
     };
     let report = StatusReport {
         observed: &observed,

@@ -4,6 +4,7 @@ use sdtd_drill::{Milestone, PastDrill};
 use sdtd_driver::messaging::BatchCompression;
 use sdtd_facts::Facts;
 use sdtd_model::text_for_people::{describe_version, group_digits};
+use sdtd_plan::ClusterState;
 use sdtd_plan::Diagram;
 use sdtd_traffic::{BenchResult, Bottleneck, PayloadKind, SecondMeasurement, format_local_time};
 
@@ -23,6 +24,8 @@ pub struct ReportSources<'a> {
     pub diagram: Diagram,
     /// The facts of the hosts that responded.
     pub facts: &'a Facts,
+    /// What those hosts agree on.
+    pub state: &'a ClusterState,
     /// The inventory's text.
     pub inventory: &'a str,
     /// All benchmarks, the oldest first.
@@ -118,7 +121,7 @@ impl Document {
     /// The hosts' records say what is installed, which the inventory may leave open.
     fn add_versions(&mut self, sources: &ReportSources<'_>) {
         self.add_section("Versions", "Versions");
-        let Some(record) = sources.facts.values().find_map(|host| host.record.as_ref()) else {
+        let Some(record) = &sources.state.shared else {
             return self.add_paragraph(
                 "No host that answers has this cluster. The report shows what its inventory plans.",
                 "Aucun hôte qui répond n'a ce cluster. Le rapport montre ce que prévoit son \

@@ -164,7 +164,7 @@ fn an_app_starts_after_the_topics_exist() {
     let resources = [ResourceChange::after_restart(&role, &any_change)];
     let input = PlanInput {
         resources: &resources,
-        ..PlanInput::of_facts(&cluster, &catalog, &facts)
+        ..PlanInput::of_new_hosts(&cluster, &catalog, &facts)
     };
 
     let waves = sdtd_plan::plan(input).unwrap().waves;
@@ -184,7 +184,7 @@ fn each_host_gets_the_wheels_for_its_own_python() {
             .release = release.to_owned();
     }
 
-    let placement = planned_placement(&cluster, &catalog, &facts);
+    let placement = planned_placement(PlanInput::of_new_hosts(&cluster, &catalog, &facts));
     let pythons: Vec<String> = missing_packages(&cluster, &catalog, &placement, &facts)
         .into_iter()
         .filter(|(service, _)| service.as_str() == "api")
@@ -255,7 +255,7 @@ fn excluded_files_are_left_out_and_listed_in_the_plan() {
 
     let hosts = cluster.hosts.keys();
     let facts = hosts.map(|host| (host.clone(), bare(host, 1024))).collect();
-    let plan = sdtd_plan::plan(PlanInput::of_facts(&cluster, &catalog, &facts)).unwrap();
+    let plan = sdtd_plan::plan(PlanInput::of_new_hosts(&cluster, &catalog, &facts)).unwrap();
     let text = changes_text(&plan, PlanDetail::Usual);
     assert!(
         text.contains("left out: .env, lib/debug.log, tests"),

@@ -32,7 +32,12 @@ impl Hosts {
                 .or_insert(bare(name, 8192))
                 .release = release.to_owned();
         }
-        choose_versions(&mut cluster, &catalog, &facts);
+        choose_versions(
+            &mut cluster,
+            &catalog,
+            &facts,
+            &sdtd_plan::ClusterState::default(),
+        );
         Self {
             cluster,
             catalog,
@@ -88,7 +93,8 @@ impl Hosts {
         }
         self.facts = facts;
         self.cluster = read_services(services, &self.catalog);
-        choose_versions(&mut self.cluster, &self.catalog, &self.facts);
+        let state = sdtd_plan::agree(&self.cluster, &self.catalog, &self.facts);
+        choose_versions(&mut self.cluster, &self.catalog, &self.facts, &state);
     }
 }
 
@@ -132,7 +138,7 @@ fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
 
     assert_eq!(hosts.version_of("postgresql"), "15");
     assert_eq!(hosts.version_of("java"), "17");
-    let warnings = release_change_warnings(PlanInput::of_facts(
+    let warnings = release_change_warnings(PlanInput::of_new_hosts(
         &hosts.cluster,
         &hosts.catalog,
         &hosts.facts,
@@ -153,7 +159,7 @@ fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
 #[test]
 fn a_version_missing_from_a_release_is_reported_with_where_it_can_run() {
     let hosts = Hosts::new(["trixie", "bookworm", "trixie"], DATABASE_SERVICES);
-    let input = PlanInput::of_facts(&hosts.cluster, &hosts.catalog, &hosts.facts);
+    let input = PlanInput::of_new_hosts(&hosts.cluster, &hosts.catalog, &hosts.facts);
     let missing = missing_apt_packages(input, input.packages);
     let (host, packages) = missing.first_key_value().unwrap();
 

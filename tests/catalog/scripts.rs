@@ -352,7 +352,7 @@ fn the_script_of_each_shell_renders_and_parses() {
             let case = read_case(&path);
             let cluster = cluster(&case.inventory, &catalog);
             let facts = assumed_facts(&cluster);
-            let placement = planned_placement(&cluster, &catalog, &facts);
+            let placement = planned_placement(PlanInput::of_new_hosts(&cluster, &catalog, &facts));
             // As `sdtd shell` does, take the shell's role, or else the last one that has instances.
             let mut roles = spec.role.iter().chain(folder.descriptor.roles.keys().rev());
             let Some(id) = roles.find_map(|role| {
@@ -365,7 +365,7 @@ fn the_script_of_each_shell_renders_and_parses() {
                 continue;
             };
 
-            let input = PlanInput::of_facts(&cluster, &catalog, &facts);
+            let input = PlanInput::of_new_hosts(&cluster, &catalog, &facts);
             let script = service_shell_script(input, spec, id, None, command);
             let script = script.unwrap_or_else(|error| panic!("{error}")).unwrap();
             let output = test.run(&format!("set -n\n{script}"));

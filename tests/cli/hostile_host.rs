@@ -227,7 +227,8 @@ fn inject(answer: &str, request: &FactsRequest, text: &str, is_prefix: bool) -> 
 
 /// Returns an answer whose record has every field.
 fn with_full_record(answer: &str, request: &FactsRequest, folder: &str) -> String {
-    let honest = parse_facts(answer, request).unwrap().record.unwrap();
+    let claim = parse_facts(answer, request).unwrap().record.unwrap();
+    let honest: sdtd_facts::HostRecord = serde_json::from_value(serde_json::json!(claim)).unwrap();
     let json = serde_json::to_string(&record_with_all_fields(&honest, folder)).unwrap();
     let record = Regex::new(r"(?m)^(text\t.*/record\.json\n)(\|.*\n)+").unwrap();
     record

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use sdtd_facts::FileFact;
-use sdtd_plan::{InstanceSelection, find_unfinished_restores, secrets_to_mask};
+use sdtd_plan::{InstanceSelection, secrets_to_mask};
 use sdtd_plan_model::Step;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::prepare::{DataRemoval, PackagePolicy, Request, RequestedAction, prepare_plan};
@@ -257,7 +257,7 @@ fn one_hosts_lists_change_nothing_on_other_hosts() {
         forge(&simulator, "restoring.json", &restore);
         let (session, _collected) = simulator.create_session();
         let observed = observe_reachable(&session).await;
-        assert!(find_unfinished_restores(session.plan_input(&observed)).is_empty());
+        assert!(observed.state.restores.clone().is_empty());
     });
 }
 

@@ -159,7 +159,7 @@ fn a_saved_plan_is_outdated_once_a_job_has_ended() {
         let jobs = JobsByEngine::from([(engine.clone(), Ok([(name.clone(), job)].into()))]);
         let input = PlanInput {
             jobs: &jobs,
-            ..PlanInput::of_facts(&cluster, &catalog, &facts)
+            ..PlanInput::of_new_hosts(&cluster, &catalog, &facts)
         };
         plan_job_action(input, &engine, &name, JobAction::Stop).basis
     });

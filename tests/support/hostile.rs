@@ -31,7 +31,8 @@ pub fn record_with_all_fields(honest: &HostRecord, folder: &str) -> HostRecord {
         ..over_ssh.clone()
     };
     Arc::make_mut(&mut record.hosts).extend([(name("old"), over_ssh), (name("older"), local)]);
-    Arc::make_mut(&mut record.fixed).insert("ghost.id".to_owned(), "1".to_owned());
+    Arc::make_mut(&mut record.fixed)
+        .insert("ghost.id".to_owned().try_into().unwrap(), "1".to_owned());
     record.versions.insert("ghost".to_owned(), "1".to_owned());
     record.numbers.insert("ghost.server".to_owned(), 7);
 

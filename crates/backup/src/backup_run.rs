@@ -9,7 +9,6 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem, RunPhase};
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::find_unfinished_restores;
 use sdtd_plan_model::JobPositions;
 use sdtd_run::observe::read_job_positions;
 use sdtd_run::verify::Prober;
@@ -78,7 +77,10 @@ pub async fn create_backup(
             );
         }
     }
-    for (service, restore) in find_unfinished_restores(session.plan_input(observed))
+    for (service, restore) in observed
+        .state
+        .restores
+        .clone()
         .iter()
         .filter(|(name, _)| services.contains(name))
     {

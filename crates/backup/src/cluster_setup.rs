@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::format::shell::quote;
 use sdtd_plan::{SecretSetting, secret_settings};
 use sdtd_run::{Observed, Session};
 
@@ -17,7 +16,6 @@ use crate::backup_folder::BackupFolder;
 use crate::dump_file::StoreFiles;
 use crate::manifest::{BackupGap, Manifest, SavedKey, StoreDump};
 use crate::prepared_restore::{KeyChange, PreparedRestore};
-use crate::script_stream::ScriptStream;
 use crate::table_filter::TableFilter;
 
 const INVENTORY_FILE: &str = "inventory.yaml";
@@ -79,7 +77,7 @@ pub(crate) async fn save_keys(
     let mut gaps = Vec::new();
     for (secret, dump) in list_keys(session, &manifest.stores) {
         let (service, setting) = (secret.service.clone(), secret.name.clone());
-        let Some(value) = secret.stored_value(&session.inventory, &observed.facts) else {
+        let Some(value) = secret.stored_value(&observed.state) else {
             gaps.push(BackupGap {
                 service: dump.service.clone(),
                 cause: format!("no reachable host has the `{setting}` of {service}"),
@@ -117,10 +115,10 @@ impl PreparedRestore {
             };
 
             let value = self.read_key(saved).await?;
-            let live = secret.stored_value(&session.inventory, &self.observed.facts);
+            let live = secret.stored_value(&self.observed.state);
             let is_same = live.as_ref() == Some(&value);
             // A restore that was killed may have stored the key, but not have deployed it.
-            let may_be_pending = secret.has_earlier_value(&session.inventory, &self.observed.facts);
+            let may_be_pending = secret.has_earlier_value(&self.observed.state);
             if live.is_none() || (is_same && !may_be_pending) {
                 continue;
             }
@@ -171,22 +169,14 @@ impl PreparedRestore {
             .iter()
             .map(|key| (&key.service, key.setting.as_str(), key.value.as_str()))
             .collect();
-        let hosts = session.fleet.hosts();
-        for (host, path, text) in
-            sdtd_plan::replace_stored_secrets(&session.inventory, &self.observed.facts, &values)
-        {
-            let failure = Problem::new(
-                ErrorCode::StoreFailed,
-                format!("{host} can't store the backup's keys"),
-            );
-            let remote = hosts.get(host).ok_or_else(|| failure.clone())?;
-            let file = quote(&path);
-            let script = format!(
-                "umask 077; cat >{file}.new && sync {file}.new && mv {file}.new {file} && sync -f {file}"
-            );
-            let mut stream = ScriptStream::start(Some(remote), &script, failure).await?;
-            stream.write_chunk(text.as_bytes()).await;
-            stream.finish().await?;
+        for (host, secrets) in sdtd_plan::replace_stored_secrets(&self.observed.state, &values) {
+            session
+                .write_state(host, Some(&secrets))
+                .await
+                .map_err(|reason| {
+                    let cause = format!("{host} can't store the backup's keys: {reason}");
+                    Problem::new(ErrorCode::StoreFailed, cause)
+                })?;
         }
         Ok(())
     }

@@ -480,24 +480,13 @@ impl RestoreRun<'_> {
 
     async fn write_unfinished(&self) -> Result<(), Problem> {
         let session = &self.restore.session;
-        let text = serde_json::to_string(&self.options.unfinished).unwrap_or_default();
+        let unfinished = Some(&self.options.unfinished).filter(|all| !all.is_empty());
         let hosts = session.fleet.hosts();
         for (name, host) in session.inventory.listed_hosts() {
             let Some(remote) = hosts.get(name) else {
                 continue;
             };
-            let paths = HostPaths::new(&session.inventory, host);
-            let file = quote(&paths.unfinished_restores_file());
-            let state = quote(&paths.state_folder());
-            let change = if self.options.unfinished.is_empty() {
-                format!("rm -f {file}")
-            } else {
-                let text = quote(&text);
-                // The dashboards on the hosts read the file, without privileges.
-                format!(
-                    "umask 022 && printf %s {text} >{file}.new && sync {file}.new && mv {file}.new {file}"
-                )
-            };
+            let state = quote(&HostPaths::new(&session.inventory, host).state_folder());
 
             // The restored data may still be in the page cache. Sync them before the marker says
             // that the restore has ended.
@@ -509,18 +498,15 @@ impl RestoreRun<'_> {
             let folders: String = folders.map(|path| format!(" {}/.", quote(path))).collect();
             let script = format!(
                 "for folder in {state}{folders}; do \
-                 if [ -d \"$folder\" ]; then sync -f \"$folder\" || exit; fi; done; \
-                 {change} && sync {state}"
+                 if [ -d \"$folder\" ]; then sync -f \"$folder\" || exit; fi; done"
             );
 
-            let failure = Problem::new(
-                ErrorCode::StoreFailed,
-                format!("{name} can't note the state of the restore"),
-            );
-            ScriptStream::start(Some(remote), &script, failure)
-                .await?
-                .finish()
-                .await?;
+            let cause = format!("{name} can't note the state of the restore");
+            let failure = Problem::new(ErrorCode::StoreFailed, cause);
+            let syncing = ScriptStream::start(Some(remote), &script, failure.clone()).await?;
+            syncing.finish().await?;
+            let written = session.write_state(name, unfinished).await;
+            written.map_err(|reason| failure.with_log(vec![reason]))?;
         }
         Ok(())
     }

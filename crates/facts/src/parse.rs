@@ -18,9 +18,9 @@ use sdtd_model::syntax::is_word;
 
 use crate::ledger::{Ledger, NeighborCluster, PathClaim};
 use crate::model::{
-    DirFact, DiskSpace, FileFact, HostFacts, HostRecord, ListeningPort, RECORD_FORMAT, UnitFact,
-    UnitState, is_garbled,
+    DirFact, DiskSpace, FileFact, HostFacts, ListeningPort, UnitFact, UnitState, is_garbled,
 };
+use crate::record::{HostRecord, RECORD_FORMAT};
 use crate::request::{FactsRequest, MAX_FILE_BYTES, split_state_file};
 use crate::validation::{GARBLED_TEXT, drop_invalid_entries, invalid_record_field, sanitize_facts};
 
@@ -488,7 +488,7 @@ pub fn read_state_files(facts: &mut HostFacts, state: &str) -> Result<(), FactsE
         let record = parse_record(&file.text)?;
         match invalid_record_field(&record, state) {
             Some(field) => Err(FactsError::Record(format!("`{field}` is invalid"))),
-            None => Ok(record),
+            None => Ok(record.into()),
         }
     };
     match facts.files.get(&path).map(parse_valid_record) {

@@ -15,9 +15,11 @@ use sdtd_model::id::ClusterName;
 use sdtd_model::security::{AuthorityCertificate, SecurityRecord, SecurityState};
 use sdtd_model::syntax::{AccountName, check_address, is_single_line, is_topic_name, is_word};
 
+use crate::fixed_key::FixedKey;
 use crate::footprint::{ExternalPath, RoleFootprint, ServiceFootprint};
 use crate::ledger::{Ledger, PathClaim};
-use crate::model::{HostAccess, HostFacts, HostRecord, UnitState};
+use crate::model::{HostFacts, UnitState};
+use crate::record::{HostAccess, HostRecord};
 use crate::request::FactsRequest;
 
 /// The maximum length of a path (`PATH_MAX` in limits.h), and of any other line.
@@ -217,7 +219,8 @@ pub fn invalid_record_field(record: &HostRecord, state: &str) -> Option<&'static
     let is_number = |number: &u32| u64::from(*number) <= MAX_NUMBER;
     let is_version = |(service, version): (&String, &String)| is_name(service) && is_word(version);
     let is_counter = |(role, number): (&String, &u32)| is_word(role) && is_number(number);
-    let is_fixed_value = |(key, value): (&String, &String)| is_line(key) && is_line(value);
+    let is_fixed_value =
+        |(key, value): (&FixedKey, &String)| is_line(&key.to_string()) && is_line(value);
     let is_host_path = |path: &String| is_path(path, state);
     let mut security_states = previous_security.iter().chain([security]);
     let mut footprints = services.values();

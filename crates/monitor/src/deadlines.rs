@@ -11,7 +11,7 @@ use sdtd_model::format::shell::quote;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::security::CertificateSpec;
 use sdtd_model::units::{DAY, format_rough_duration};
-use sdtd_plan::{BackupRecord, UnfinishedRestores, parse_unfinished_restores};
+use sdtd_plan::{BackupRecord, StateFile, UnfinishedRestores};
 use sdtd_plan_model::ClusterView;
 
 /// The seconds before a certificate's expiry at which its alert fires. Let's Encrypt's clients
@@ -47,7 +47,7 @@ impl HostDeadlines {
             ("member", backups) => *backups = Some(BackupRecord::default()),
             ("last-backup", Some(record)) => record.last = value.parse().ok(),
             ("schedule", Some(record)) => record.schedule = value.parse().ok(),
-            ("restores", _) => self.restores = parse_unfinished_restores(value).unwrap_or_default(),
+            ("restores", _) => self.restores = UnfinishedRestores::parse(value).unwrap_or_default(),
             ("certificate", _) => self.certificates.extend(parse_instance_certificate(value)),
             ("route", _) => self.certificates.extend(parse_route_certificate(value)),
             _ => {}

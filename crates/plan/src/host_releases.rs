@@ -18,20 +18,26 @@ use sdtd_model::event::Problem;
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 use crate::packages::{apt_packages, package_link, packages_needed_on};
-use crate::planning_context::planned_placement;
+use crate::placement::place_instances;
+use crate::state::ClusterState;
 use crate::transitions::default_standbys::keep_single_instances;
-use crate::transitions::kept_versions::{agreed_version, keep_recorded_versions};
+use crate::transitions::kept_versions::keep_recorded_versions;
 
 /// Resolves the versions that the inventory leaves open: to the recorded versions, else to those of
 /// the hosts' release. Then adds the older packages that these versions need. A service that
 /// runs without a default standby keeps that too.
 ///
 /// Returns whether the services changed; the facts may then lack some of their files.
-pub fn choose_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) -> bool {
+pub fn choose_versions(
+    cluster: &mut Cluster,
+    catalog: &Catalog,
+    facts: &Facts,
+    state: &ClusterState,
+) -> bool {
     let before = cluster.services.clone();
-    keep_single_instances(cluster, catalog, facts);
-    take_versions_of_releases(cluster, catalog, facts);
-    keep_recorded_versions(cluster, catalog, facts);
+    keep_single_instances(cluster, catalog, state);
+    take_versions_of_releases(cluster, catalog, facts, state);
+    keep_recorded_versions(cluster, catalog, state);
     // Version constraints that can't be met were already reported when the inventory was read.
     assign_stand_ins(&mut cluster.services, catalog);
     cluster.services != before
@@ -39,7 +45,12 @@ pub fn choose_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) 
 
 /// Assigns the version of their hosts' release to services whose version is neither in the
 /// inventory nor in a record.
-fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) {
+fn take_versions_of_releases(
+    cluster: &mut Cluster,
+    catalog: &Catalog,
+    facts: &Facts,
+    state: &ClusterState,
+) {
     let open: Vec<_> = catalog
         .folders_of(cluster.services.keys())
         .into_iter()
@@ -47,14 +58,14 @@ fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &F
             let mut versions = folder.descriptor.versions.values();
             versions.any(|version| !version.releases.is_empty())
                 && cluster.services[*name].version_choice == VersionChoice::Unstated
-                && agreed_version(cluster, facts, name).is_none()
+                && !state.undisputed_versions.contains_key(name.as_str())
         })
         .collect();
     if open.is_empty() {
         return;
     }
 
-    let placement = planned_placement(cluster, catalog, facts);
+    let placement = place_instances(cluster, catalog, state);
     for (name, folder) in open {
         let oldest = facts
             .iter()
@@ -83,7 +94,7 @@ pub fn release_change_warnings(input: PlanInput<'_>) -> Vec<Problem> {
         let Some(facts) = input.facts.get(name) else {
             continue;
         };
-        let before = facts.record.as_ref().map_or("", |record| &record.release);
+        let before = facts.record.as_ref().map_or("", |record| record.release());
         if before.is_empty() || before == facts.release {
             continue;
         }

@@ -7,7 +7,7 @@
 //! it renders the desired state, runs the checks, compares the desired state with the facts, and
 //! schedules the operations that the difference needs. `docs/design/planning.md` has an example.
 //!
-//! A run enters in this order: an [`Observation`] yields the cluster and its facts; the functions
+//! A run enters in this order: an [`Observation`] yields the cluster, its facts and its state; the functions
 //! of `preparation` say what to check and fetch; [`plan`] makes the plan.
 //!
 //! Each part uses only those above it:
@@ -15,8 +15,9 @@
 //! | part | answers |
 //! |---|---|
 //! | `parallel` | how is independent work spread over all processors? |
-//! | `hosts` | where are things on a host, what is it called now, and is it believed? |
+//! | `hosts` | where are things on a host, and what is it called now? |
 //! | `desired` | what should an instance have, and does that differ from what it has? |
+//! | `state` | what do the hosts agree on? |
 //! | `placement` | which instance runs where, with which heap, and in which stage does it join? |
 //! | `packages` | from which package does a host run a service? |
 //! | `input` | what is a plan made from? |
@@ -52,6 +53,7 @@ mod preparation;
 mod records;
 mod render;
 mod stage_planner;
+mod state;
 mod status_notes;
 #[cfg(test)]
 mod tests;
@@ -72,16 +74,14 @@ pub use check::{
 };
 pub use desired::DesiredFile;
 pub use host_releases::{choose_versions, release_change_warnings};
-pub use hosts::current_instances::agreed_record;
 pub use hosts::firewall::{has_firewall, list_host_addresses};
 pub use hosts::paths::{HostPaths, is_hook_path};
 pub use hosts::platform::{host_platform, release_with_python};
 pub use hosts::preflight_fixes::PreflightFix;
-pub use hosts::role_moves::{InterruptedMoves, interrupted_moves};
 pub use input::plan_options::{PlanOptions, SecurityAction};
 pub use input::roll_options::{RollOptions, roll_option_refusals};
 pub use input::{PlanError, PlanInput};
-pub use observation::{Dispute, HostQuery, Observation};
+pub use observation::{HostQuery, Observation};
 pub use operations::destroy::{DataRemoval, plan_destroy};
 pub use operations::dynamic_config_questions::dynamic_config_questions;
 pub use operations::facts_requests::facts_requests;
@@ -105,17 +105,17 @@ pub use preparation::{
     PackageSearch, check_before_downloads, check_may_destroy, connections_to_test,
     instances_to_start_empty, package_search,
 };
-pub use records::backup_records::{BackupRecord, HostBackupRecords, RecordedSchedule, is_past};
 pub use records::drift::describe_drift;
 pub use records::host_records::changed_addresses;
 pub use records::outdated_instances::PendingDeploy;
 pub use records::ownership::{owning_cluster, taken_host_refusals};
 pub use records::previous_state::cluster_before_last_change;
-pub use records::unfinished_restores::{
-    UnfinishedRestore, UnfinishedRestores, find_unfinished_restores, parse_unfinished_restores,
-};
-pub use records::unlisted_topics::recorded_topics;
 pub use render::certificates::certificate_paths;
+pub use state::backups::{BackupRecord, LastBackup, RecordedSchedule, is_past};
+pub use state::files::StateFile;
+pub use state::moves::InterruptedMoves;
+pub use state::restores::{UnfinishedRestore, UnfinishedRestores};
+pub use state::{ClusterState, agree};
 pub use status_notes::{StatusNotes, status_notes};
 pub use transitions::addresses::lost_voters_problem;
 pub use transitions::host_replacement::{hosts_being_replaced, unknown_host_refusal};
@@ -126,9 +126,7 @@ pub use transitions::relocation::{is_relocated, is_relocation_plan, relocation_r
 pub use transitions::secret_settings::{
     SecretSetting, all_stored_secrets, replace_stored_secrets, secret_settings, secrets_to_mask,
 };
-pub use transitions::security_steps::{
-    final_security_state, recorded_security, security_change_refusal,
-};
+pub use transitions::security_steps::{final_security_state, security_change_refusal};
 pub use transitions::versions::feature_raise_after_finalization;
 pub use view::client_addresses::client_addresses;
 pub use view::cluster_description::{

@@ -13,7 +13,6 @@
 //! Each part is planned from the facts predicted for the end of the parts before it. A refusal
 //! anywhere refuses the whole plan, so nothing changes unless every step to the end is known.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use tracing::debug;
@@ -35,13 +34,10 @@ use crate::check::security_notes::pending_security_notes;
 use crate::check::single_instances::{single_instance_notes, uncoordinated_change_refusals};
 use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::damage::are_all_records_damaged;
-use crate::desired::initialized_data::InitializedData;
 use crate::desired::{DesiredFile, DesiredInstance};
 use crate::host_releases::release_change_warnings;
 use crate::hosts::firewall::deployed_firewall;
-use crate::hosts::majority::minority_state_warning;
 use crate::hosts::paths::RECORD_SUFFIX;
-use crate::hosts::renamed;
 use crate::input::plan_basis::plan_basis;
 use crate::input::roll_options;
 use crate::input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
@@ -60,12 +56,13 @@ use crate::planning_context::{
 use crate::records::damaged_files;
 use crate::records::host_records::fixed_value_refusals;
 use crate::records::missing_data;
-use crate::records::predicted_facts::{facts_after_waves, reread_records};
+use crate::records::predicted_facts::{PredictedHosts, facts_after_waves};
 use crate::records::removed_services;
 use crate::records::unlisted_topics::unlisted_topic_warnings;
 use crate::stage_planner::{
     StageSources, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
+use crate::state::{agree, renames};
 use crate::transitions::default_standbys::missing_standby_refusals;
 use crate::transitions::finalization::{finalization_spec, versions_not_finalized};
 use crate::transitions::host_replacement;
@@ -124,46 +121,36 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     append_waves(&mut plan.waves, connector_removal_waves(input));
     append_waves(&mut plan.waves, job_stop_waves(input)?);
 
-    let mut facts = Cow::Borrowed(input.facts);
+    let mut hosts = PredictedHosts::at_start(input);
     if !removed.is_empty() {
         let (waves, facts_after) = service_removal::first_waves(input, &removed);
         append_in_sequence(&mut plan, waves);
-        facts = Cow::Owned(facts_after);
+        hosts = PredictedHosts::with_facts(input, facts_after);
     }
     if is_relocated(input) {
-        let so_far = PlanInput {
-            facts: &facts,
-            ..input
-        };
-        let (waves, facts_after) = relocation::stop_waves(so_far, &plan.view);
+        let (waves, facts_after) = relocation::stop_waves(hosts.input(input), &plan.view);
         append_waves(&mut plan.waves, waves);
         plan.warnings.push(relocation_warning(input));
-        facts = Cow::Owned(facts_after);
+        hosts = PredictedHosts::with_facts(input, facts_after);
     }
 
     let mut warnings = Vec::new();
     for (n, phase) in phases.iter().enumerate() {
         let is_last = n + 1 == phases.len();
-        let input = input_of_phase(input, phase, &facts, is_last);
         let position = if is_last && removed.is_empty() {
             PhasePosition::Last
         } else {
             PhasePosition::Earlier
         };
 
-        let planned = add_phase(input, position, &mut plan)?;
+        let input_now = input_of_phase(hosts.input(input), phase, is_last);
+        let planned = add_phase(input_now, position, &mut plan)?;
         warnings = planned.warnings;
-        if let Some(facts_after) = planned.facts_after {
-            facts = Cow::Owned(facts_after);
-        }
+        hosts = planned.hosts_after.unwrap_or(hosts);
     }
 
     if !removed.is_empty() {
-        let after_phases = PlanInput {
-            facts: &facts,
-            ..input
-        };
-        let waves = service_removal::last_waves(after_phases, &plan.view, &removed)?;
+        let waves = service_removal::last_waves(hosts.input(input), &plan.view, &removed)?;
         append_in_sequence(&mut plan, waves);
         for service in removed.iter().filter(|service| service.keeps_data()) {
             plan.left.push(service.kept_data_note(input.facts));
@@ -214,23 +201,18 @@ fn changes_exposure(input: PlanInput<'_>, at_end: &Cluster) -> bool {
             let clients = |firewall: &Option<Firewall>| {
                 firewall.as_ref().map(|rules| rules.clients_of([name]))
             };
-            !input
-                .agreed_record()
-                .is_some_and(|record| record.has_deployed(name.as_str()))
-                || clients(&deployed) != clients(&at_end.firewall)
+            !input.state.has_service(name) || clients(&deployed) != clients(&at_end.firewall)
         })
 }
 
 fn input_of_phase<'a>(
     input: PlanInput<'a>,
     phase: &'a MigrationPhase<'_>,
-    facts: &'a Facts,
     is_last: bool,
 ) -> PlanInput<'a> {
     let mut input = PlanInput {
         cluster: &phase.cluster,
         transition: phase.transition.as_ref(),
-        facts,
         ..input
     };
 
@@ -314,7 +296,12 @@ pub fn plan_of_facts(
     catalog: &Catalog,
     facts: &Facts,
 ) -> Result<Plan, PlanError> {
-    plan(PlanInput::of_facts(cluster, catalog, facts))
+    plan(PlanInput::new(
+        cluster,
+        catalog,
+        facts,
+        &agree(cluster, catalog, facts),
+    ))
 }
 
 /// Returns made-up facts for plans without hosts: each host is empty, and has the inventory's
@@ -351,14 +338,17 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Result<Pla
         .last()
         .map_or(input.cluster, |phase| phase.cluster.as_ref());
     let at_end = PlanInput { cluster, ..input };
-    let placement = planned_placement(cluster, input.catalog, input.facts);
+    let placement = planned_placement(at_end);
 
     let mut warnings = versions::version_warnings(at_end);
     warnings.extend(support_warnings(at_end));
     warnings.extend(placement_conflicts(at_end, &placement, |spec| &spec.warns));
     warnings.extend(migrations::migration_warnings(input));
-    warnings.extend(renamed::describe_renamed_hosts(input.cluster, input.facts));
-    warnings.extend(minority_state_warning(input.cluster, input.facts));
+    warnings.extend(renames::describe_renamed_hosts(
+        input.cluster,
+        &input.state.records,
+    ));
+    warnings.extend(input.state.minority_warning());
     warnings.extend(unlisted_topic_warnings(input));
     warnings.extend(release_change_warnings(input));
 
@@ -386,10 +376,9 @@ fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet
         .iter()
         .map(|(id, _)| id.clone())
         .collect();
-    if let Some(record) = input.agreed_record() {
-        instances.retain(|id| {
-            !record.placement.contains_key(id) || !record.has_deployed(id.service.as_str())
-        });
+    if let Some(record) = input.shared() {
+        instances
+            .retain(|id| !record.placement.contains_key(id) || !record.has_deployed(&id.service));
     }
     instances
 }
@@ -405,8 +394,8 @@ enum PhasePosition {
 struct PlannedPhase {
     /// The preflight checks of the phase's last stage that warn.
     warnings: Vec<HostCheck>,
-    /// The predicted facts after the phase; `None` after [`PhasePosition::Last`].
-    facts_after: Option<Facts>,
+    /// The hosts after the phase; `None` if nothing is planned after its only stage.
+    hosts_after: Option<PredictedHosts<'static>>,
 }
 
 /// Adds the waves of all stages of a phase to a plan.
@@ -415,7 +404,7 @@ fn add_phase(
     position: PhasePosition,
     plan: &mut Plan,
 ) -> Result<PlannedPhase, PlanError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     log_placement(&placement, plan);
     refuse_if_any(placement_refusals(input, &placement))?;
 
@@ -435,15 +424,13 @@ fn add_phase(
     };
 
     let stages = scaling_stages(&placement, input.cluster, input.catalog);
-    let cluster = input.cluster;
-    let mut facts = Cow::Borrowed(input.facts);
+    let mut hosts_after: Option<PredictedHosts<'_>> = None;
     let mut warnings = Vec::new();
     for (n, stage) in stages.iter().enumerate() {
         log_stage(stage, n + 1, stages.len());
-        let input = PlanInput {
-            facts: &facts,
-            ..input
-        };
+        let input = hosts_after
+            .as_ref()
+            .map_or(input, |hosts| hosts.input(input));
         let planned = with_render_context(input, &stage.placement, |input, context, trees| {
             let sources = StageSources { context, trees };
             plan_stage(input, sources, stage, refused.clone())
@@ -462,16 +449,15 @@ fn add_phase(
             .extend(scaling_pause_warning(stage, &planned.waves));
 
         if n + 1 < stages.len() || position == PhasePosition::Earlier {
-            let mut after = facts_after_waves(&facts, &planned.waves, &planned.desired);
-            reread_records(cluster, &mut after);
-            facts = Cow::Owned(after);
+            let facts = facts_after_waves(input.facts, &planned.waves, &planned.desired);
+            hosts_after = Some(PredictedHosts::with_facts(input, facts));
         }
         append_waves(&mut plan.waves, planned.waves);
     }
 
     Ok(PlannedPhase {
         warnings,
-        facts_after: (position == PhasePosition::Earlier).then(|| facts.into_owned()),
+        hosts_after,
     })
 }
 
@@ -494,7 +480,10 @@ fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Proble
     refused.extend(unreachable_host_refusals(input, placement));
     refused.extend(uncoordinated_change_refusals(input, placement));
     refused.extend(host_replacement::replacement_refusals(input, placement));
-    refused.extend(renamed::mistaken_name_refusals(input.cluster, input.facts));
+    refused.extend(renames::mistaken_name_refusals(
+        input.cluster,
+        &input.state.records,
+    ));
     refused.extend(placement_conflicts(input, placement, |spec| &spec.refuses));
 
     if let Some(role) = placement.resized.first()
@@ -591,11 +580,11 @@ pub fn rendered_files(
 pub(crate) fn instances_with_lost_data(
     input: PlanInput<'_>,
 ) -> Result<BTreeSet<InstanceId>, PlanError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     with_render_context(input, &placement, |input, context, _| {
-        let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+        let initialized_data = &input.state.data_folders;
         let desired = desired_instances(input, context)?;
-        let lost = missing_data::instances_with_lost_data(context, &desired, &initialized_data);
+        let lost = missing_data::instances_with_lost_data(context, &desired, initialized_data);
         Ok(lost.into_keys().cloned().collect())
     })
 }

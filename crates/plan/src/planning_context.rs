@@ -4,14 +4,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use sdtd_catalog::{Catalog, TemplateRenderer};
 use sdtd_facts::HostFacts;
-use sdtd_inventory::{Cluster, Host};
+use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 
 use crate::desired::DesiredInstance;
-use crate::desired::initialized_data::InitializedData;
-use crate::hosts::current_instances;
 use crate::hosts::paths::HostPaths;
 use crate::input::{PackageTrees, PlanError, PlanInput};
 use crate::packages;
@@ -21,7 +18,6 @@ use crate::parallel;
 use crate::placement::heaps::HeapSizes;
 use crate::placement::{Placement, place_instances};
 use crate::records::previous_state;
-use crate::render::cache::RenderCache;
 use crate::render::context::RenderContext;
 use crate::transitions::finalization;
 use crate::transitions::generated_values::with_generated_values;
@@ -29,16 +25,12 @@ use crate::transitions::migrations;
 
 /// Returns where all instances run after the plan, by the hosts' records and the inventory.
 #[must_use]
-pub fn planned_placement(
-    cluster: &Cluster,
-    catalog: &Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
-) -> Placement {
-    let record = current_instances::agreed_record(cluster, facts);
-    let initialized_data = InitializedData::from_hosts(cluster, facts);
-    let mut placement = place_instances(cluster, catalog, record, &initialized_data);
+pub fn planned_placement(input: PlanInput<'_>) -> Placement {
+    let mut placement = place_instances(input.cluster, input.catalog, input.state);
     // An instance on an unreachable host joins in a later run.
-    placement.joining.retain(|id| facts.contains_key(&id.host));
+    placement
+        .joining
+        .retain(|id| input.facts.contains_key(&id.host));
     placement
 }
 
@@ -53,7 +45,7 @@ pub(super) fn with_final_phase<T>(
         cluster: &cluster,
         ..input
     };
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     with_render_context(input, &placement, |input, context, _| work(input, context))
 }
 
@@ -66,7 +58,7 @@ pub(super) fn with_render_context<T>(
     placement: &Placement,
     work: impl FnOnce(PlanInput<'_>, &RenderContext<'_>, &PackageTrees) -> T,
 ) -> T {
-    let cluster = with_generated_values(input.cluster, input.catalog, input.facts, input.seed);
+    let cluster = with_generated_values(input);
     let input = PlanInput {
         cluster: &cluster,
         ..input
@@ -114,17 +106,12 @@ pub(super) fn render_context<'a>(
     trees: &PackageTrees,
 ) -> RenderContext<'a> {
     RenderContext {
-        cluster: input.cluster,
-        catalog: input.catalog,
-        facts: input.facts,
-        placement,
         homes: package_homes(trees),
         unfinalized: finalization::versions_not_finalized(input),
         heaps: input
             .heaps
             .map_or_else(|| HeapSizes::new(input.into(), placement), HeapSizes::clone),
-        renderer: TemplateRenderer::new(),
-        shared: RenderCache::default(),
+        ..RenderContext::without_packages(input, placement)
     }
 }
 

@@ -25,10 +25,10 @@ use crate::check::{
     problems_with_verdict, required_connections,
 };
 use crate::hosts::firewall::awaits_admission;
-use crate::hosts::role_moves::instances_to_reinitialize;
 use crate::input::{PlanError, PlanInput, refuse_if_any};
 use crate::packages::{AptPackages, PackageKey, apt_packages, package_request};
 use crate::planner::{host_checks, instances_with_lost_data, rendered_files};
+use crate::state::moves::instances_to_reinitialize;
 use crate::transitions::host_replacement::replacements_to_start;
 use crate::transitions::packages_in_use::{hashes_in_use, remove_incomplete_sources};
 use crate::view::cluster_view::cluster_view;
@@ -49,7 +49,7 @@ pub fn check_before_downloads(input: PlanInput<'_>, will_download: bool) -> Resu
         return Ok(());
     }
 
-    if input.agreed_record().is_some() {
+    if input.shared().is_some() {
         checks.retain(|check| {
             matches!(
                 check.kind,
@@ -144,10 +144,10 @@ pub fn instances_to_start_empty(
     restored: Option<&HostName>,
 ) -> Result<BTreeSet<InstanceId>, PlanError> {
     let mut options = input.options.clone();
-    let interrupted = instances_to_reinitialize(input.cluster, input.facts);
+    let interrupted = instances_to_reinitialize(input.cluster, input.facts, &input.state.moves);
     options.instances_to_reinitialize.extend(interrupted);
 
-    let taken_over = replacements_to_start(input.cluster, input.facts);
+    let taken_over = replacements_to_start(input.cluster, input.state);
     if !taken_over.is_empty() || restored.is_some() {
         let mut lost = instances_with_lost_data(PlanInput {
             options: &options,

@@ -49,10 +49,11 @@ use crate::records::footprints::FootprintSource;
 use crate::records::host_records::{RecordContents, StageBoundary, new_records};
 use crate::records::missing_data;
 use crate::records::obsolete_files::{ObsoleteFiles, find_obsolete_files};
-use crate::records::previous_state::{self, PreviousHostState};
+use crate::records::previous_state;
 use crate::records::removed_services::find_removed_services;
 use crate::render::cache::RenderCache;
 use crate::render::context::RenderContext;
+use crate::state::previous::PreviousHostState;
 use crate::transitions::host_replacement;
 use crate::transitions::relocation::is_relocated;
 
@@ -166,7 +167,7 @@ pub(super) fn plan_stage(
         ObsoleteFiles::new()
     };
 
-    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+    let initialized_data = &input.state.data_folders;
     if input.options.is_rollback && input.options.instances_to_roll_back.is_empty() {
         refused.extend(previous_state::irreversible_change_refusals(
             context, &desired, trees,
@@ -174,19 +175,19 @@ pub(super) fn plan_stage(
         refused.extend(previous_state::lost_folder_refusals(
             context,
             &desired,
-            &initialized_data,
+            initialized_data,
         ));
     }
     refused.extend(missing_data::empty_start_refusals(
         context,
         &desired,
-        &initialized_data,
+        initialized_data,
         &input.options.instances_to_reinitialize,
     ));
 
     for instance in &mut desired {
-        drop_used_first_start_files(context, instance, &initialized_data);
-        mark_init_steps_to_repeat(instance, &initialized_data, input.facts);
+        drop_used_first_start_files(context, instance, initialized_data);
+        mark_init_steps_to_repeat(instance, initialized_data, input.facts);
     }
     refuse_if_any(refused)?;
 
@@ -204,7 +205,7 @@ pub(super) fn plan_stage(
         trees,
         is_relocated: is_relocated(input),
     };
-    let (waves, unchanged) = stage_waves(&stage, initialized_data)?;
+    let (waves, unchanged) = stage_waves(&stage, initialized_data.clone())?;
     Ok(PlannedStage {
         waves,
         unchanged,
@@ -382,9 +383,7 @@ fn push_rollback_state(
     found: &mut FoundOperations,
 ) -> BTreeMap<HostName, PreviousHostState> {
     let input = stage.input;
-    if input.options.is_rollback
-        && !previous_state::added_services(input.cluster, input.facts).is_empty()
-    {
+    if input.options.is_rollback && !input.state.added_services.is_empty() {
         // The saved state stays until the added services are gone (`service_removal.rs`).
         return BTreeMap::new();
     }
@@ -440,7 +439,7 @@ fn obstacle_to_rollback(stage: &StageContext<'_>) -> Option<&'static str> {
     if input.cluster.security.previous.is_some() {
         return Some("security changes");
     }
-    if !host_replacement::hosts_being_replaced(input.cluster, input.facts).is_empty() {
+    if !host_replacement::hosts_being_replaced(input.cluster, input.state).is_empty() {
         return Some("a host is replaced");
     }
 
@@ -557,6 +556,8 @@ fn context_before_transition<'a>(
         cluster,
         catalog: context.catalog,
         facts: context.facts,
+        state: context.state,
+        now: context.now,
         placement: context.placement,
         homes: context.homes.clone(),
         unfinalized: context.unfinalized.clone(),

@@ -57,16 +57,6 @@ pub fn status_notes(input: PlanInput<'_>) -> StatusNotes {
 }
 
 fn compare_files(input: PlanInput<'_>) -> StatusNotes {
-    // Only a deploy sets `security.now`. Without a time, each certificate would seem due for
-    // renewal.
-    let mut cluster = input.cluster.clone();
-    let now = input.facts.values().map(|host| host.time).max();
-    cluster.security.now = now.unwrap_or(0).unsigned_abs();
-    let input = PlanInput {
-        cluster: &cluster,
-        ..input
-    };
-
     with_final_phase(input, |input, context| {
         let rendered = desired_instances(input, context);
         let desired = rendered.as_deref().unwrap_or_default();

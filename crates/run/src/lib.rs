@@ -23,6 +23,7 @@
 
 pub mod admission;
 pub mod apply;
+mod choices;
 mod error;
 pub mod exec;
 pub mod fleet;
@@ -31,9 +32,11 @@ pub mod observe;
 mod observed;
 pub mod prepare;
 mod session;
+mod state_writer;
 pub mod tunnels;
 pub mod verify;
 
+pub use choices::RunChoices;
 pub use error::{OperatorError, RunError};
 pub use observed::Observed;
 pub use session::{RunConfig, Session};

@@ -6,7 +6,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan::{Dispute, Placement, PlanOptions, agreed_record, taken_host_refusals};
+use sdtd_plan::{ClusterState, Placement, PlanOptions, taken_host_refusals};
 
 use crate::error::{RunError, refuse_if_any};
 use crate::fleet::HostErrors;
@@ -19,12 +19,14 @@ pub struct Observed {
     pub cluster: Cluster,
     /// The facts of the hosts that responded.
     pub facts: Facts,
+    /// What those hosts agree on.
+    pub state: ClusterState,
     /// The hosts of the inventory that did not respond, sorted by name.
     pub missing: HostErrors,
     /// The hosts that did not respond, and that only the records still list.
     pub lost: HostErrors,
-    /// The entries of the records on which no majority of the hosts agrees.
-    pub disputes: Vec<Dispute>,
+    /// The Unix time for which plans are made.
+    pub now: u64,
 }
 
 impl Observed {
@@ -38,13 +40,12 @@ impl Observed {
     /// the service's state is unknown, and the result is `false`.
     #[must_use]
     pub fn lacks_service(&self, service: &ServiceName) -> bool {
-        let record = agreed_record(&self.cluster, &self.facts);
-        !self.facts.is_empty() && record.is_none_or(|record| !record.has_deployed(service.as_str()))
+        !self.facts.is_empty() && !self.state.has_service(service)
     }
 
     /// Fails if the records have disputes that the user's options do not settle.
     pub(crate) fn refuse_disputes(&self, options: &PlanOptions) -> Result<(), RunError> {
-        let open = self.disputes.iter().filter(|dispute| {
+        let open = self.state.disputes.iter().filter(|dispute| {
             let service = dispute.settled_by_finalizing.as_ref();
             service.is_none_or(|service| !options.upgrades_to_finalize.contains(service))
         });

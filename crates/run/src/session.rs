@@ -24,6 +24,7 @@ use sdtd_plan::{Placement, PlanInput, cluster_view, planned_placement};
 use sdtd_plan_model::{ClusterView, Plan};
 use sdtd_security::ClusterSecrets;
 
+use crate::choices::RunChoices;
 use crate::error::RunError;
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use crate::fleet::{Fleet, host_state_paths};
@@ -70,6 +71,8 @@ pub struct Session {
     pub fleet: Fleet,
     /// The cluster as the inventory describes it. [`Observed::cluster`] adds what the records say.
     pub inventory: Cluster,
+    /// What the run has added to the inventory.
+    pub choices: RunChoices,
     /// The operator's secrets.
     pub secrets: ClusterSecrets,
     /// The sink for progress events.
@@ -93,15 +96,20 @@ impl Session {
     pub fn plan_input<'a>(&'a self, observed: &'a Observed) -> PlanInput<'a> {
         PlanInput {
             seed: &self.config.seed,
-            ..PlanInput::of_facts(&observed.cluster, &self.config.catalog, &observed.facts)
+            now: observed.now,
+            ..PlanInput::new(
+                &observed.cluster,
+                &self.config.catalog,
+                &observed.facts,
+                &observed.state,
+            )
         }
     }
 
     /// Returns which instances are on which hosts, and which of them join or leave.
     #[must_use]
     pub fn planned_placement(&self, observed: &Observed) -> Placement {
-        let catalog = &self.config.catalog;
-        planned_placement(&observed.cluster, catalog, &observed.facts)
+        planned_placement(self.plan_input(observed))
     }
 
     /// Returns the cluster's roles and instances, with their ports and addresses.

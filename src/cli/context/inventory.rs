@@ -188,7 +188,7 @@ fn open_for(
         allowed_ssh_configs.extend(ssh_configs.into_iter().map(|file| file.checksum));
     }
     assign_local_roots(&mut loaded.cluster, &dirs.data);
-    report::hide_secrets(secrets_to_mask(PlanInput::of_facts(
+    report::hide_secrets(secrets_to_mask(PlanInput::of_new_hosts(
         &loaded.cluster,
         &catalog,
         &BTreeMap::new(),

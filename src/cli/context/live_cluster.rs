@@ -10,7 +10,6 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_monitor::{Collector, create_deployed_prober};
-use sdtd_plan::agreed_record;
 use sdtd_plan_model::ClusterView;
 use sdtd_run::Observed;
 use sdtd_run::admission::admit_operator;
@@ -111,7 +110,7 @@ async fn begin_silent_run_with(
 pub fn create_recorded_prober(run: &CommandRun, observed: &Observed) -> Prober {
     let mut view = ClusterView::clone(&create_deployed_prober(&run.session, observed).view);
     view.members.append(&mut view.leaving);
-    let record = agreed_record(&observed.cluster, &observed.facts);
+    let record = &observed.state.shared;
     view.members.retain(|member| {
         let mut recorded = record.iter().flat_map(|record| record.placement.keys());
         recorded.any(|id| id.service == member.id.service && id.role == member.id.role)

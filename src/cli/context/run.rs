@@ -192,6 +192,7 @@ pub(crate) async fn begin_run_with(
         hide_secrets: report::hide_secrets,
     };
     let session = Session {
+        choices: sdtd_run::RunChoices::default(),
         config: Arc::new(config),
         fleet: Fleet::new(hosts, joiner),
         inventory: loaded.cluster,

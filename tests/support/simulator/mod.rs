@@ -254,6 +254,7 @@ impl Simulator {
             hide_secrets: drop,
         };
         let session = Session {
+            choices: sdtd_run::RunChoices::default(),
             config: Arc::new(config),
             fleet: Fleet::new((connected_hosts, Vec::new()), self.host_connector()),
             inventory: cluster,

@@ -20,7 +20,7 @@ use anyhow::Context;
 
 use sdtd_model::event::Problem;
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::{BackupRecord, HostBackupRecords, RecordedSchedule, is_past};
+use sdtd_plan::{BackupRecord, RecordedSchedule, is_past};
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::{Observed, RunError, Session};
 
@@ -204,7 +204,7 @@ async fn note_schedule(
 ) -> Vec<Problem> {
     let observed = observe_reachable(&session.without_events()).await;
     let now = unix_time_seconds();
-    let known = HostBackupRecords::from_facts(&observed.cluster, &observed.facts).combine(now);
+    let known = observed.state.backups.combine(now);
 
     // A restart of `sdtd watch` must not postpone the alert.
     let since = match known.schedule {
@@ -224,7 +224,7 @@ async fn note_schedule(
 /// Gives hosts that were off, or are new, what most hosts remember of backups. Returns a problem for
 /// each host that fails.
 pub async fn update_lagging_hosts(session: &Session, observed: &Observed) -> Vec<Problem> {
-    let agreed = HostBackupRecords::from_facts(&observed.cluster, &observed.facts).agreed;
+    let agreed = observed.state.backups.agreed;
     write_backup_record(session, observed, agreed).await
 }
 

@@ -22,7 +22,7 @@ pub enum SecuritySwitch {
     Off,
 }
 
-/// A cluster's security: what the inventory says, and the states, secrets and time of the run.
+/// A cluster's security: what the inventory says, and the states and secrets of the run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSecurity {
     /// The value of `security:`.
@@ -41,9 +41,6 @@ pub struct ClusterSecurity {
     /// The values of the variables in the secrets. Files that contain one are private.
     #[serde(skip)]
     pub secret_values: Vec<String>,
-    /// The Unix time on the operator's machine at the start of the run; 0 without a session.
-    #[serde(skip)]
-    pub now: u64,
 }
 
 impl ClusterSecurity {

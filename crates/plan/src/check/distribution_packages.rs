@@ -31,7 +31,7 @@ pub fn missing_apt_packages(
         packages: offers,
         ..input
     };
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
 
     let mut missing: BTreeMap<HostName, MissingAptPackages> = BTreeMap::new();
     for ((host, service), package) in package_trees(input, &placement) {

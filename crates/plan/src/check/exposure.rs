@@ -106,7 +106,7 @@ impl fmt::Display for Exposure {
 /// # Errors
 /// [`PlanError::Render`] if a text under `security.exposure` can't be rendered.
 pub fn current_exposures(input: PlanInput<'_>) -> Result<Vec<Exposure>, PlanError> {
-    match input.agreed_record() {
+    match input.shared() {
         Some(_) => exposures_behind(
             input,
             deployed_firewall(input.cluster, input.facts).as_ref(),
@@ -147,7 +147,7 @@ fn exposures_behind(
     input: PlanInput<'_>,
     firewall: Option<&Firewall>,
 ) -> Result<Vec<Exposure>, PlanError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     list_exposures(
         &render_context(input, &placement, &PackageTrees::new()),
         firewall,

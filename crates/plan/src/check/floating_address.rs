@@ -89,7 +89,7 @@ pub fn new_floating_address(input: PlanInput<'_>) -> Option<(Ipv4Net, Vec<HostNa
         return None;
     }
 
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     let instances = placement.instances.iter().map(|(id, _)| id);
     let hosts = instances.filter(|id| id.service == *service && input.facts.contains_key(&id.host));
     Some((floating, hosts.map(|id| id.host.clone()).collect()))

@@ -211,7 +211,7 @@ impl ForeignThingFinder<'_> {
         let recorded = facts
             .record
             .as_ref()
-            .is_some_and(|record| record.units.contains(unit));
+            .is_some_and(|record| record.units().contains(unit));
         if facts.is_unit_running(unit) && !recorded && !facts.has_path(&desired.unit.path) {
             found.push(ForeignObstacle {
                 name: unit.clone(),

@@ -52,6 +52,6 @@ pub(crate) fn memory_budgets(context: &RenderContext<'_>) -> Vec<MemoryBudget> {
 /// Returns the memory budget of each listed host as a deploy would plan it, without making a plan.
 #[must_use]
 pub fn planned_memory_budgets(input: PlanInput<'_>) -> Vec<MemoryBudget> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     memory_budgets(&render_context(input, &placement, &PackageTrees::new()))
 }

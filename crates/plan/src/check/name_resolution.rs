@@ -12,7 +12,7 @@ use super::{CheckKind, HostCheck};
 
 /// Checks the name of each listed host that has one.
 pub(super) fn name_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
-    let known = KnownAddresses::new(context.cluster, context.catalog, context.facts);
+    let known = &context.state.addresses;
     let hosts = context.cluster.listed_hosts().map(|(_, host)| host);
     hosts
         .filter(|host| host.has_dns_name())
@@ -23,7 +23,7 @@ pub(super) fn name_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
 /// Returns `None` if no host can look names up.
 fn name_check(
     context: &RenderContext<'_>,
-    known: &KnownAddresses<'_>,
+    known: &KnownAddresses,
     host: &Host,
 ) -> Option<HostCheck> {
     let name = &host.address;
@@ -71,7 +71,7 @@ pub(crate) fn kept_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
         return None;
     }
 
-    let known = KnownAddresses::new(cluster, input.catalog, input.facts);
+    let known = &input.state.addresses;
     let mut hosts = Vec::new();
     for (name, host) in cluster.listed_hosts() {
         let facts = input.facts.get(name).filter(|facts| facts.record.is_some());
@@ -79,7 +79,7 @@ pub(crate) fn kept_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
             continue;
         };
         let paths = NamesPaths::new(cluster, host);
-        if let Some((peer, wrong)) = paths.overruled_name(&known, facts) {
+        if let Some((peer, wrong)) = paths.overruled_name(known, facts) {
             let cause =
                 format!("on {name}, `{peer}` leads to {wrong}, which is not that host's address");
             let help = format!(
@@ -87,7 +87,7 @@ pub(crate) fn kept_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
             );
             return Some(Problem::new(ErrorCode::NameNotResolved, cause).with_help(help));
         }
-        let is_outdated = !paths.outdated_names(&known, facts).is_empty();
+        let is_outdated = !paths.outdated_names(known, facts).is_empty();
         if is_outdated || !facts.is_unit_running(&paths.helper.unit) {
             hosts.push(name.as_str());
         }
@@ -121,7 +121,7 @@ mod tests {
         peer.resolves.insert("b.local".into(), "10.0.0.2".into());
 
         let (host, own) = (&cluster.hosts["a"], facts.get_mut("a").unwrap());
-        own.record = Some(HostRecord::empty("c", &host.name));
+        own.record = Some(HostRecord::empty("c", &host.name).into());
         own.resolves.insert("b.local".into(), "10.0.0.9".into());
         let given = FileFact {
             text: "b.local 10.0.0.2\n".into(),
@@ -131,7 +131,8 @@ mod tests {
         own.files
             .insert(NamesPaths::new(&cluster, host).given, given);
 
-        let note = kept_addresses_note(PlanInput::of_facts(&cluster, &catalog, &facts)).unwrap();
+        let state = crate::agree(&cluster, &catalog, &facts);
+        let note = kept_addresses_note(PlanInput::new(&cluster, &catalog, &facts, &state)).unwrap();
         assert!(note.cause.starts_with("on a, `b.local` leads to 10.0.0.9"));
     }
 }

@@ -12,7 +12,6 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
 use crate::hosts::firewall::{ADMISSION_SECONDS, FirewallPaths};
-use crate::hosts::names::KnownAddresses;
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 
@@ -39,7 +38,7 @@ pub fn list_admission_targets(input: PlanInput<'_>) -> Vec<AdmissionTarget<'_>> 
     if cluster.firewall.is_none() {
         return Vec::new();
     }
-    let known = KnownAddresses::new(cluster, input.catalog, input.facts);
+    let known = &input.state.addresses;
     let targets = cluster.hosts.iter().filter_map(|(name, host)| {
         Some(AdmissionTarget {
             host: name,

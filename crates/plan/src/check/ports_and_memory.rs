@@ -8,6 +8,7 @@ use sdtd_plan_model::MemoryBudget;
 use crate::desired::DesiredInstance;
 use crate::placement::heaps::usable_memory_mb;
 use crate::render::context::RenderContext;
+use crate::state::ClusterState;
 
 use super::memory_budget::memory_budget;
 use super::{CheckKind, HostCheck};
@@ -141,7 +142,7 @@ pub(super) fn memory_check(
         "write a smaller `heap:` or `cache:`, place a service on fewer hosts, or use a larger host";
     if sum <= room {
         check
-    } else if is_deployed_within_declared_memory(host, facts, &budget) {
+    } else if is_deployed_within_declared_memory(context.state, host, facts, &budget) {
         check.warn(ErrorCode::MemoryTooSmall, help)
     } else {
         check.fail(ErrorCode::MemoryTooSmall, help)
@@ -181,11 +182,12 @@ fn max_reserved_mb(nominal_mb: u64) -> u64 {
 /// Whether a host runs these instances already, and they only take from its system's share what the
 /// firmware keeps. A refusal would block each repair of a cluster that works.
 fn is_deployed_within_declared_memory(
+    state: &ClusterState,
     host: &Host,
     facts: &HostFacts,
     budget: &MemoryBudget,
 ) -> bool {
-    let (Some(declared), Some(record)) = (host.memory_mb, &facts.record) else {
+    let (Some(declared), Some(record)) = (host.memory_mb, state.records.get(&host.name)) else {
         return false;
     };
     let mut instances = budget.parts.iter().map(|part| &part.instance);

@@ -10,20 +10,15 @@
 
 use std::collections::BTreeSet;
 
-use sdtd_facts::{Facts, HostFacts, is_garbled};
-use sdtd_inventory::{Cluster, Host};
+use sdtd_facts::{HostFacts, is_garbled};
 use sdtd_model::id::{InstanceId, ServiceName};
-
-use crate::hosts::current_instances;
-use crate::hosts::majority::{Electorate, Verdict};
-use crate::hosts::paths::HostPaths;
 
 use super::DesiredInstance;
 use super::empty_data_guard::EmptyDataGuard;
 
 /// The data folders that are known to have held data, as lines `INSTANCE FOLDER`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct InitializedData(BTreeSet<String>);
+pub struct InitializedData(pub(crate) BTreeSet<String>);
 
 /// Returns the lines of a list, without truncated, garbled or invalid lines.
 fn intact_lines(text: &str) -> impl Iterator<Item = &str> {
@@ -34,80 +29,15 @@ fn intact_lines(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn instance_of_line(line: &str) -> Option<InstanceId> {
+pub(crate) fn instance_of_line(line: &str) -> Option<InstanceId> {
     line.split_once(' ')?.0.parse().ok()
 }
 
-/// Returns the lines that the hosts agree on, after `rewrite` has been applied to each.
-///
-/// A list that is missing, empty or damaged may have lost lines, so it votes against none. Without
-/// a verdict, a line stays as long as its instance is recorded: it only keeps an empty instance from
-/// starting.
-fn agreed_lines(
-    cluster: &Cluster,
-    facts: &Facts,
-    rewrite: impl Fn(&str) -> String,
-) -> BTreeSet<String> {
-    let path_on = |host: &Host| HostPaths::new(cluster, host).initialized_data_file();
-    let electorate = Electorate::new(cluster, facts, |host, own| {
-        own.record.is_some() || own.files.contains_key(&path_on(host))
-    });
-    let files = electorate.voters.iter();
-    let files = files.filter_map(|&(host, own)| own.files.get(&path_on(host)));
-    let texts = files.map(|file| file.text.as_str());
-    let texts: Vec<&str> = texts.filter(|text| !text.is_empty()).collect();
-    if let Verdict::Agreed(text) = electorate.decide(texts.iter().copied()) {
-        return intact_lines(text).map(rewrite).collect();
-    }
-
-    let read_list = |text: &&str| {
-        let lines = intact_lines(text).map(&rewrite).collect();
-        (lines, InitializedData::is_damaged(text))
-    };
-    let lists: Vec<(BTreeSet<String>, bool)> = texts.iter().map(read_list).collect();
-    let record = current_instances::agreed_record(cluster, facts);
-    let recorded = record.map(|record| current_instances::recorded_placement(cluster, record));
-
-    let mut lines: BTreeSet<&String> = lists.iter().flat_map(|(lines, _)| lines).collect();
-    lines.retain(|line| {
-        let votes = lists.iter().filter_map(|(lines, is_damaged)| {
-            Some(lines.contains(*line)).filter(|has_line| *has_line || !is_damaged)
-        });
-        electorate.decide(votes).agreed().unwrap_or_else(|| {
-            let id = instance_of_line(line);
-            let id = id.map(|id| current_instances::current_instance(cluster, &id));
-            (recorded.as_ref().zip(id)).is_none_or(|(recorded, id)| recorded.contains_key(&id))
-        })
-    });
-    lines.into_iter().cloned().collect()
-}
-
 impl InitializedData {
-    /// Parses one host's list of data folders that have held data.
+    /// Returns the intact lines of one host's list.
     #[must_use]
-    pub fn parse(text: &str) -> Self {
+    pub fn salvage(text: &str) -> Self {
         Self(intact_lines(text).map(str::to_owned).collect())
-    }
-
-    /// Whether a host's list has a truncated, garbled or invalid line.
-    #[must_use]
-    pub fn is_damaged(text: &str) -> bool {
-        intact_lines(text).count() != text.lines().count()
-    }
-
-    /// Returns the list that the hosts agree on. Renamed and replaced hosts get their present names.
-    #[must_use]
-    pub fn from_hosts(cluster: &Cluster, facts: &Facts) -> Self {
-        Self(agreed_lines(cluster, facts, |line| {
-            current_instances::line_with_current_instance(cluster, line)
-        }))
-    }
-
-    /// Returns the instances in the agreed list. Renamed and replaced hosts keep their old names.
-    pub(crate) fn listed_instances(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
-        let lines = agreed_lines(cluster, facts, str::to_owned);
-        let lines = lines.iter();
-        lines.filter_map(|line| instance_of_line(line)).collect()
     }
 
     /// Whether an instance is known to have had data, so that it was ready at least once.
@@ -214,11 +144,5 @@ impl InitializedData {
         let prefix = format!("{service}.");
         let lines = self.0.iter().filter(|line| !line.starts_with(&prefix));
         Self(lines.cloned().collect())
-    }
-
-    /// Returns the text of the list as hosts keep it: a line `INSTANCE FOLDER` for each folder.
-    #[must_use]
-    pub fn to_text(&self) -> String {
-        self.0.iter().map(|line| format!("{line}\n")).collect()
     }
 }

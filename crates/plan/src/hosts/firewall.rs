@@ -5,7 +5,6 @@ use std::net::Ipv4Addr;
 
 use tracing::debug;
 
-use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, FactsRequest, HostFacts, UnitState};
 use sdtd_inventory::{Cluster, Firewall, Host};
 use sdtd_model::id::HostName;
@@ -134,10 +133,9 @@ pub fn has_firewall(cluster: &Cluster, facts: &Facts, host: &HostName) -> bool {
 #[must_use]
 pub fn list_host_addresses(
     cluster: &Cluster,
-    catalog: &Catalog,
     facts: &Facts,
+    known: &KnownAddresses,
 ) -> BTreeSet<Ipv4Addr> {
-    let known = KnownAddresses::new(cluster, catalog, facts);
     let hosts = cluster.hosts.values();
     let main = hosts.filter_map(|host| host.address.parse().ok().or_else(|| known.of(host)));
     let own = facts.values().flat_map(|facts| &facts.addresses);

@@ -9,12 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use sdtd_catalog::Catalog;
-use sdtd_facts::{Facts, FactsRequest, HostFacts};
+use sdtd_facts::{FactsRequest, HostFacts};
 use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::ServiceName;
 
 use super::helper_unit::{HelperKind, HelperUnit};
-use super::majority::Electorate;
 
 /// The parts of the keeper of names on a host.
 pub(crate) struct NamesPaths {
@@ -57,11 +56,7 @@ impl NamesPaths {
     }
 
     /// Returns the names that the host keeps under a wrong address or none, which a deploy corrects.
-    pub fn outdated_names(
-        &self,
-        known: &KnownAddresses<'_>,
-        facts: &HostFacts,
-    ) -> BTreeSet<String> {
+    pub fn outdated_names(&self, known: &KnownAddresses, facts: &HostFacts) -> BTreeSet<String> {
         let lines = self.needed_addresses(known, facts);
         let mut names = self.kept_names(facts);
         names.retain(|name| {
@@ -76,7 +71,7 @@ impl NamesPaths {
     /// right one, with that wrong address.
     pub fn overruled_name<'k>(
         &self,
-        known: &KnownAddresses<'k>,
+        known: &'k KnownAddresses,
         facts: &HostFacts,
     ) -> Option<(&'k str, Ipv4Addr)> {
         let given = &facts.files.get(&self.given)?.text;
@@ -84,18 +79,18 @@ impl NamesPaths {
             let answer = known.answer(facts, name)?;
             let line = format!("{name} {}", address.best);
             let was_given = given.lines().any(|other| other == line);
-            (was_given && address.rules_out(answer)).then_some((*name, answer))
+            (was_given && address.rules_out(answer)).then_some((name.as_str(), answer))
         })
     }
 
     /// Returns the lines of [`Self::given`] that the host needs: for each name that it does not
     /// keep yet, can't resolve, or resolves to an address that the name's host has lost.
-    pub fn needed_addresses(&self, known: &KnownAddresses<'_>, facts: &HostFacts) -> Vec<String> {
+    pub fn needed_addresses(&self, known: &KnownAddresses, facts: &HostFacts) -> Vec<String> {
         let kept = self.kept_names(facts);
         let mut lines = Vec::new();
         for (name, address) in &known.by_name {
             let is_right = |answer| !address.rules_out(answer);
-            if !kept.contains(*name) || !known.answer(facts, name).is_some_and(is_right) {
+            if !kept.contains(name) || !known.answer(facts, name).is_some_and(is_right) {
                 lines.push(format!("{name} {}", address.best));
             }
         }
@@ -138,7 +133,7 @@ pub(crate) fn floating_address_setting<'a>(
 }
 
 /// Whether a text is a host name (RFC 1123) whose line in `/etc/hosts` may be replaced.
-fn is_keepable(name: &str) -> bool {
+pub(crate) fn is_keepable(name: &str) -> bool {
     let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
     name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(is_name_char)
@@ -146,15 +141,17 @@ fn is_keepable(name: &str) -> bool {
 }
 
 /// The address of each listed host that has a name, as far as the facts show it.
-pub(crate) struct KnownAddresses<'a> {
-    by_name: BTreeMap<&'a str, KnownAddress>,
-    floating: Option<Ipv4Addr>,
+#[derive(Debug, Clone, Default)]
+pub struct KnownAddresses {
+    pub(crate) by_name: BTreeMap<String, KnownAddress>,
+    pub(crate) floating: Option<Ipv4Addr>,
 }
 
-struct KnownAddress {
-    best: Ipv4Addr,
+#[derive(Debug, Clone)]
+pub(crate) struct KnownAddress {
+    pub best: Ipv4Addr,
     /// The addresses on the host's interfaces; empty while the host is off.
-    own: BTreeSet<Ipv4Addr>,
+    pub own: BTreeSet<Ipv4Addr>,
 }
 
 impl KnownAddress {
@@ -164,70 +161,19 @@ impl KnownAddress {
     }
 }
 
-impl<'a> KnownAddresses<'a> {
-    pub fn new(cluster: &'a Cluster, catalog: &Catalog, facts: &Facts) -> Self {
-        let mut known = Self {
-            by_name: BTreeMap::new(),
-            floating: floating_address(cluster, catalog).and_then(|text| text.parse().ok()),
-        };
-        for (_, host) in cluster.listed_hosts() {
-            if host.has_dns_name()
-                && is_keepable(&host.address)
-                && let Some(address) = known.find_address(cluster, host, facts)
-            {
-                known.by_name.insert(&host.address, address);
-            }
-        }
-        known
-    }
-
+impl KnownAddresses {
     /// Returns the address of a host that has a name; `None` if the facts don't show it.
-    pub fn of(&self, host: &Host) -> Option<Ipv4Addr> {
+    pub(crate) fn of(&self, host: &Host) -> Option<Ipv4Addr> {
         Some(self.by_name.get(host.address.as_str())?.best)
     }
 
     /// Returns the address to which a host resolves a name, unless no peer could use that address.
-    pub fn answer(&self, facts: &HostFacts, name: &str) -> Option<Ipv4Addr> {
+    pub(crate) fn answer(&self, facts: &HostFacts, name: &str) -> Option<Ipv4Addr> {
         let address = facts.resolves.get(name)?.parse().ok();
         address.filter(|address| self.is_usable(*address))
     }
 
-    fn is_usable(&self, address: Ipv4Addr) -> bool {
+    pub(crate) fn is_usable(&self, address: Ipv4Addr) -> bool {
         !address.is_loopback() && Some(address) != self.floating
-    }
-
-    fn find_address(&self, cluster: &Cluster, host: &Host, facts: &Facts) -> Option<KnownAddress> {
-        let own_facts = facts.get(&host.name);
-        let mut own = own_facts.map_or_else(BTreeSet::new, |facts| facts.addresses.clone());
-        let peers = || {
-            let others = facts.iter().filter(|(name, _)| **name != host.name);
-            others.map(|(_, facts)| facts)
-        };
-        // Docker's bridge has the same address on several hosts, and Avahi may answer with it.
-        let is_shared = |address| peers().any(|peer| peer.addresses.contains(&address));
-        own.retain(|address| self.is_usable(*address) && !is_shared(*address));
-
-        let answers: Vec<Ipv4Addr> = (peers().chain(own_facts))
-            .filter_map(|facts| self.answer(facts, &host.address))
-            .collect();
-        // A host often resolves its own name to a loopback address, and then has no vote.
-        let own_answer = own_facts.and_then(|facts| self.answer(facts, &host.address));
-        let electorate = Electorate::new(cluster, facts, |voter, _| {
-            voter.name != host.name || own_answer.is_some()
-        });
-        let agreed = electorate
-            .poll(|_, facts| self.answer(facts, &host.address))
-            .agreed();
-        let mut candidates = agreed.iter().chain(&answers);
-        let confirmed = candidates.find(|answer| own.contains(answer));
-        // Behind NAT, the host's own address is of no use to the others.
-        let is_behind_nat = answers.iter().any(|answer| !answer.is_private());
-        let only = own.first().filter(|_| own.len() == 1 && !is_behind_nat);
-
-        let best = *confirmed
-            .or(agreed.as_ref())
-            .or(only)
-            .or(own_answer.as_ref())?;
-        Some(KnownAddress { best, own })
     }
 }

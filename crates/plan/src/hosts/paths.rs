@@ -77,34 +77,10 @@ impl HostPaths {
         format!("{}{RECORD_SUFFIX}", self.state_folder())
     }
 
-    /// Returns the path of the file in which the host keeps the values of secret settings.
-    #[must_use]
-    pub fn secrets_file(&self) -> String {
-        format!("{}{SECRETS_SUFFIX}", self.state_folder())
-    }
-
     /// Returns the path of the host's ledger, which lists everything that sdtd created there.
     #[must_use]
     pub fn ledger_file(&self) -> String {
         format!("{}{LEDGER_SUFFIX}", self.state_folder())
-    }
-
-    /// Returns the path of the list of all data folders in the cluster that hold data.
-    #[must_use]
-    pub fn initialized_data_file(&self) -> String {
-        format!("{}/held", self.state_folder())
-    }
-
-    /// Returns the path of the list of unfinished data moves between members.
-    #[must_use]
-    pub fn moves_file(&self) -> String {
-        format!("{}/moving", self.state_folder())
-    }
-
-    /// Returns the path of the list of stores whose restore has not ended.
-    #[must_use]
-    pub fn unfinished_restores_file(&self) -> String {
-        format!("{}/restoring.json", self.state_folder())
     }
 
     /// Returns the path of the file with the machines that the firewall admits for running sdtd.
@@ -113,22 +89,10 @@ impl HostPaths {
         self.state_folder() + OPERATORS_SUFFIX
     }
 
-    /// Returns the path of the file with the time of the last complete backup.
-    #[must_use]
-    pub fn last_backup_file(&self) -> String {
-        format!("{}/last-backup", self.state_folder())
-    }
-
-    /// Returns the path of the file with the schedule of backups.
-    #[must_use]
-    pub fn backup_schedule_file(&self) -> String {
-        format!("{}/backup-schedule", self.state_folder())
-    }
-
-    /// Returns the path of the file that keeps the state before the last change, for a rollback.
-    #[must_use]
-    pub fn previous_state_file(&self) -> String {
-        format!("{}/previous", self.state_folder())
+    /// Returns the owner of files that belong to no service: root on a real host, and `None` on a
+    /// local one, where it is sdtd's own user.
+    pub(crate) fn system_file_owner(&self) -> Option<String> {
+        self.root.is_empty().then(|| "root".to_owned())
     }
 
     /// Returns the folder in which the host keeps sdtd's state of a unit, such as markers of

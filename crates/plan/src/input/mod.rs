@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use sdtd_catalog::descriptor::{MigrationUndoHook, Probe};
 use sdtd_catalog::{Catalog, RenderError};
-use sdtd_facts::{HostFacts, HostRecord};
+use sdtd_facts::{Facts, FixedKey};
 use sdtd_inventory::Cluster;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
@@ -19,14 +19,15 @@ use sdtd_plan_model::{
     ConnectorsByService, DriftByInstance, JobsByEngine, MovesByRole, ResourceChange,
 };
 
-use crate::hosts::current_instances::agreed_record;
 use crate::input::plan_options::PlanOptions;
 use crate::packages::{HostPackage, PackageOffers};
 use crate::placement::heaps::{HeapInput, HeapSizes};
+use crate::state::shared::SharedState;
+use crate::state::{ClusterState, NOT_DEPLOYED};
 
-/// Everything from which a plan is made: inventory, catalog, facts, packages and options.
+/// Everything from which a plan is made: inventory, catalog, facts, state, packages and options.
 ///
-/// Callers start from [`PlanInput::of_facts`]. The planner sets `transition` and `heaps` itself.
+/// Callers start from [`PlanInput::new`]. The planner sets `transition` and `heaps` itself.
 #[derive(Clone, Copy)]
 pub struct PlanInput<'a> {
     /// The cluster that the inventory describes.
@@ -34,7 +35,11 @@ pub struct PlanInput<'a> {
     /// The descriptors of all services.
     pub catalog: &'a Catalog,
     /// The facts of the reachable hosts.
-    pub facts: &'a BTreeMap<HostName, HostFacts>,
+    pub facts: &'a Facts,
+    /// What those hosts agree on.
+    pub state: &'a ClusterState,
+    /// The Unix time at which new certificates are issued.
+    pub now: u64,
     /// Where each package comes from.
     pub packages: &'a PackageOffers,
     /// Changes that drivers found to be necessary, such as new topics.
@@ -67,17 +72,20 @@ pub(crate) static NO_DRIFT: DriftByInstance = DriftByInstance::new();
 
 impl<'a> PlanInput<'a> {
     /// Creates the input for a plan that follows the inventory, without packages, driver responses
-    /// or a random seed.
+    /// a time or a random seed.
     #[must_use]
-    pub fn of_facts(
+    pub fn new(
         cluster: &'a Cluster,
         catalog: &'a Catalog,
-        facts: &'a BTreeMap<HostName, HostFacts>,
+        facts: &'a Facts,
+        state: &'a ClusterState,
     ) -> Self {
         Self {
             cluster,
             catalog,
             facts,
+            state,
+            now: 0,
             packages: &NO_PACKAGES,
             resources: &[],
             jobs: &NO_JOBS,
@@ -91,15 +99,21 @@ impl<'a> PlanInput<'a> {
         }
     }
 
+    /// Creates that input for hosts on which the cluster is not deployed.
+    #[must_use]
+    pub fn of_new_hosts(cluster: &'a Cluster, catalog: &'a Catalog, facts: &'a Facts) -> Self {
+        Self::new(cluster, catalog, facts, &NOT_DEPLOYED)
+    }
+
     /// Returns the inventory's hosts that did not respond, in inventory order.
     pub(crate) fn unreachable_hosts(self) -> impl Iterator<Item = &'a HostName> {
         let names = self.cluster.listed_hosts().map(|(name, _)| name);
         names.filter(move |name| !self.facts.contains_key(*name))
     }
 
-    /// Returns a record with the state that the hosts agree on; `None` before the first deploy.
-    pub(crate) fn agreed_record(self) -> Option<&'a HostRecord> {
-        agreed_record(self.cluster, self.facts)
+    /// Returns what the records agree on; `None` before the first deploy.
+    pub(crate) fn shared(self) -> Option<&'a SharedState> {
+        self.state.shared.as_ref()
     }
 
     /// Returns the input for the time after this migration phase, when no member has the previous
@@ -158,8 +172,8 @@ impl<'a> From<PlanInput<'a>> for HeapInput<'a> {
 pub struct SettingTransition {
     /// The service whose setting is migrated.
     pub service: ServiceName,
-    /// The setting's key in records: `<service>.<setting>`.
-    pub key: String,
+    /// The setting's key in records.
+    pub key: FixedKey,
     /// The previous value, which some members may still have.
     pub from: String,
     /// The probes that must pass before an instance of the service restarts with the new value.

@@ -1,28 +1,27 @@
 //! Finds hosts that were removed from the inventory but are still in the other hosts' records, with
 //! the recorded settings to connect to them.
 
-use sdtd_facts::{Facts, HostAccess, HostFacts};
+use sdtd_facts::{HostAccess, HostFacts};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
 
 use crate::desired::damage::has_damaged_record;
-use crate::hosts::current_instances::agreed_record;
+use crate::state::ClusterState;
 
 /// Whether a machine's own record says that it is this host of this cluster. A damaged record also
 /// counts, because it lies in this cluster's state directory.
 pub(super) fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
     let record = facts.record.as_ref();
-    record.is_some_and(|record| record.host == *name && record.cluster == cluster.name.as_str())
+    record.is_some_and(|record| record.is_of(cluster.name.as_str(), name))
         || has_damaged_record(facts)
 }
 
-pub(super) fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
-    let host_records = || facts.values().filter_map(|f| f.record.as_ref());
+pub(super) fn hosts_only_in_records(cluster: &Cluster, state: &ClusterState) -> Vec<Host> {
     // A renamed host is queried under its new name.
-    let is_recorded_name = |name: &HostName| host_records().any(|record| &record.host == name);
+    let is_recorded_name =
+        |name: &HostName| state.records.values().any(|record| &record.host == name);
     let mut hosts = Vec::new();
-    let record = agreed_record(cluster, facts);
-    for (name, access) in record.iter().flat_map(|record| record.hosts.iter()) {
+    for (name, access) in state.shared.iter().flat_map(|shared| shared.hosts.iter()) {
         if !cluster.hosts.contains_key(name) && !is_recorded_name(name) {
             hosts.push(host_from_record(name, access, cluster));
         }

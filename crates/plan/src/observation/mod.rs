@@ -8,14 +8,12 @@
 //! 2. The versions that the inventory leaves open are chosen. If those have other files than the
 //!    defaults, the hosts are asked again.
 //! 3. The old addresses of renamed hosts are asked (`renamed_hosts.rs`).
-//! 4. The records are read under the new names, and get the state that the hosts agree on
-//!    (`agreement.rs`). Damaged records are rebuilt. Hosts that only the records list are connected
+//! 4. Renamed and replaced hosts are taken from the state, and damaged records are rebuilt. Hosts that only the records list are connected
 //!    (`leaving_hosts.rs`).
 //! 5. Those hosts report their facts.
 //! 6. The recorded state of security is adopted. If a setting is migrating, or files, services or
 //!    DNS names have left the inventory, the hosts are asked again.
 
-mod agreement;
 mod leaving_hosts;
 mod renamed_hosts;
 
@@ -30,19 +28,16 @@ use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::HostName;
 
 use crate::host_releases::choose_versions;
-use crate::hosts::renamed::{apply_new_names, find_renamed_hosts};
 use crate::input::PlanInput;
 use crate::operations::facts_requests::facts_requests;
 use crate::records::damaged_files::rebuild_damaged_records;
 use crate::records::obsolete_files::unqueried_config_files;
 use crate::records::ownership::derive_missing_ledgers;
 use crate::records::removed_services::removal_facts_requests;
+use crate::state::{ClusterState, agree};
 use crate::transitions::host_replacement::add_recorded_replacements;
 use crate::transitions::migrations::clusters_to_ask_about;
 use crate::transitions::relocation::earlier_names;
-use crate::transitions::security_steps::recorded_security;
-
-pub use agreement::Dispute;
 
 /// The files, units and so on that each host is asked about.
 type FactsRequests = BTreeMap<HostName, FactsRequest>;
@@ -98,7 +93,8 @@ pub struct Observation<'a> {
     new_names: BTreeMap<HostName, HostName>,
     /// The hosts that only the records list.
     leaving: Vec<Host>,
-    disputes: Vec<Dispute>,
+    /// What the hosts agree on, for the cluster and the facts as they are.
+    state: ClusterState,
 }
 
 impl<'a> Observation<'a> {
@@ -113,7 +109,7 @@ impl<'a> Observation<'a> {
             first_requests: FactsRequests::new(),
             new_names: BTreeMap::new(),
             leaving: Vec::new(),
-            disputes: Vec::new(),
+            state: ClusterState::default(),
         }
     }
 
@@ -140,38 +136,53 @@ impl<'a> Observation<'a> {
     /// the hosts that failed.
     pub fn add_answers(&mut self, answers: Facts, failed: &[HostName]) {
         match self.round {
-            None | Some(Round::Listed | Round::Versions) => self.facts = answers,
+            None | Some(Round::Listed | Round::Versions) => {
+                self.facts = answers;
+                self.vote();
+            }
             Some(Round::Transitions) => {
                 self.facts = answers;
-                apply_new_names(&self.cluster, &mut self.facts);
-                self.agree_on_records();
+                self.vote();
+                self.rebuild_records();
             }
             Some(Round::OldAddresses) => {
-                renamed_hosts::drop_copies(&mut self.new_names, &self.facts, &answers);
+                renamed_hosts::drop_copies(
+                    &self.cluster,
+                    &mut self.new_names,
+                    &self.facts,
+                    &answers,
+                );
             }
             Some(Round::Connect) => self.leaving.retain(|host| !failed.contains(&host.name)),
             Some(Round::Leaving) => {
                 self.keep_leaving_members(answers, failed);
-                apply_new_names(&self.cluster, &mut self.facts);
-                self.agree_on_records();
+                self.vote();
+                self.rebuild_records();
             }
         }
     }
 
     /// Returns the cluster, completed from the records, the facts of the hosts that responded, and
-    /// the entries of the records on which no majority agrees.
+    /// what they agree on.
     #[must_use]
-    pub fn finish(mut self) -> (Cluster, Facts, Vec<Dispute>) {
-        derive_missing_ledgers(&self.cluster, self.catalog, &mut self.facts);
-        (self.cluster, self.facts, self.disputes)
+    pub fn finish(mut self) -> (Cluster, Facts, ClusterState) {
+        derive_missing_ledgers(&self.cluster, self.catalog, &self.state, &mut self.facts);
+        (self.cluster, self.facts, self.state)
     }
 
-    /// Gives all records the agreed state. It must follow each collection of facts from the fourth
-    /// round on.
-    fn agree_on_records(&mut self) {
-        let (cluster, catalog, facts) = (&self.cluster, self.catalog, &mut self.facts);
-        let agreed = agreement::agree_on_records(cluster, catalog, facts, &mut self.disputes);
-        rebuild_damaged_records(cluster, catalog, agreed.as_ref(), facts);
+    /// It must follow each change of the facts, and of the cluster's hosts and versions.
+    fn vote(&mut self) {
+        self.state = agree(&self.cluster, self.catalog, &self.facts);
+    }
+
+    fn rebuild_records(&mut self) {
+        if rebuild_damaged_records(&self.cluster, self.catalog, &self.state, &mut self.facts) {
+            self.vote();
+        }
+    }
+
+    fn input(&self) -> PlanInput<'_> {
+        PlanInput::new(&self.cluster, self.catalog, &self.facts, &self.state)
     }
 
     fn query_listed_hosts(&mut self) -> HostQuery {
@@ -180,9 +191,10 @@ impl<'a> Observation<'a> {
     }
 
     fn query_chosen_versions(&mut self) -> Option<HostQuery> {
-        if !choose_versions(&mut self.cluster, self.catalog, &self.facts) {
+        if !choose_versions(&mut self.cluster, self.catalog, &self.facts, &self.state) {
             return None;
         }
+        self.vote();
 
         let needed = facts_requests(&self.cluster, self.catalog);
         let mut all = self.first_requests.clone();
@@ -195,21 +207,28 @@ impl<'a> Observation<'a> {
     }
 
     fn query_old_addresses(&mut self) -> Option<HostQuery> {
-        self.new_names = find_renamed_hosts(&self.cluster, &self.facts);
-
-        let input = PlanInput::of_facts(&self.cluster, self.catalog, &self.facts);
-        let requests = renamed_hosts::old_address_requests(input, &self.new_names);
+        self.new_names.clone_from(&self.state.renamed);
+        let requests = renamed_hosts::old_address_requests(self.input());
         (!requests.is_empty()).then_some(HostQuery::OldAddresses(requests))
     }
 
     fn query_connections(&mut self) -> Option<HostQuery> {
-        self.cluster.renamed.append(&mut self.new_names);
-        apply_new_names(&self.cluster, &mut self.facts);
-        let replaced = agreement::agreed_replacements(&self.cluster, &self.facts);
-        add_recorded_replacements(&mut self.cluster, &self.facts, replaced);
-        self.agree_on_records();
+        if !self.new_names.is_empty() {
+            self.cluster.renamed.append(&mut self.new_names);
+            self.vote();
+        }
+        if self
+            .state
+            .shared
+            .as_ref()
+            .is_some_and(|shared| !shared.replaced.is_empty())
+        {
+            add_recorded_replacements(&mut self.cluster, self.catalog, &self.facts, &self.state);
+            self.vote();
+        }
+        self.rebuild_records();
 
-        self.leaving = leaving_hosts::hosts_only_in_records(&self.cluster, &self.facts);
+        self.leaving = leaving_hosts::hosts_only_in_records(&self.cluster, &self.state);
         (!self.leaving.is_empty()).then(|| HostQuery::Connect(self.leaving.clone()))
     }
 
@@ -248,12 +267,11 @@ impl<'a> Observation<'a> {
     }
 
     fn query_transitions(&mut self) -> Option<HostQuery> {
-        if let Some(record) = recorded_security(&self.cluster, &self.facts) {
+        if let Some(record) = self.state.security() {
             self.cluster.security.state = record.common_state().clone();
         }
 
-        let input = PlanInput::of_facts(&self.cluster, self.catalog, &self.facts);
-        let requests = transition_requests(input)?;
+        let requests = transition_requests(self.input())?;
         debug!("asking the hosts again: a setting migrates, or something has left the inventory");
         Some(HostQuery::Repeat(requests))
     }
@@ -262,7 +280,7 @@ impl<'a> Observation<'a> {
 /// Returns new requests if the hosts may have things that the inventory does not describe: the
 /// files of a migration's intermediate values, and files, units and DNS names that were removed.
 fn transition_requests(input: PlanInput<'_>) -> Option<FactsRequests> {
-    let variants = clusters_to_ask_about(input.cluster, input.catalog, input.facts);
+    let variants = clusters_to_ask_about(input.cluster, input.catalog, input.state);
     let removed_files = unqueried_config_files(input.cluster, input.catalog, input.facts);
     let removed_services = removal_facts_requests(input);
     let names = earlier_names(input);

@@ -8,30 +8,24 @@ use std::collections::BTreeMap;
 use tracing::debug;
 
 use sdtd_facts::{Facts, FactsRequest, HostFacts};
-use sdtd_inventory::Host;
+use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::HostName;
 
 use crate::input::PlanInput;
 use crate::operations::facts_requests::facts_requests;
 
-use super::agreement::agreed_access;
 use super::leaving_hosts::host_from_record;
 
 /// Returns each renamed host whose address has changed, with its old name and address, and the
 /// request to send there.
-pub(super) fn old_address_requests(
-    input: PlanInput<'_>,
-    new_names: &BTreeMap<HostName, HostName>,
-) -> Vec<(Host, FactsRequest)> {
+pub(super) fn old_address_requests(input: PlanInput<'_>) -> Vec<(Host, FactsRequest)> {
     let mut moved: Vec<Host> = Vec::new();
-    for (old, new) in new_names {
-        if let Some(record) = input.facts.get(new).and_then(|f| f.record.as_ref())
-            && record.hosts.contains_key(old)
-            && let Some(access) = agreed_access(input.cluster, input.facts, old)
+    for (old, new) in &input.state.renamed {
+        if let Some(access) = input.shared().and_then(|shared| shared.hosts.get(old))
             && access.root.is_none()
             && access.address != input.cluster.hosts[new].address
         {
-            moved.push(host_from_record(old, &access, input.cluster));
+            moved.push(host_from_record(old, access, input.cluster));
         }
     }
     if moved.is_empty() {
@@ -49,13 +43,17 @@ pub(super) fn old_address_requests(
 
 /// Removes from `new_names` the hosts whose original still responds at its old address.
 pub(super) fn drop_copies(
+    cluster: &Cluster,
     new_names: &mut BTreeMap<HostName, HostName>,
     facts: &Facts,
     at_old_addresses: &Facts,
 ) {
     for (old, there) in at_old_addresses {
         let here = new_names.get(old).and_then(|new| facts.get(new));
-        let has_old_name = there.record.as_ref().is_some_and(|r| &r.host == old);
+        let has_old_name = there
+            .record
+            .as_ref()
+            .is_some_and(|own| own.is_of(cluster.name.as_str(), old));
         if has_old_name && here.is_some_and(|here| !is_same_machine(there, here)) {
             debug!(host = %old, "not renamed: the original answers at its old address");
             new_names.remove(old);

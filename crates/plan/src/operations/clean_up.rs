@@ -11,7 +11,9 @@ use sdtd_plan_model::{Batch, Step};
 use crate::desired::compare::StepCollector;
 use crate::desired::initialized_data::InitializedData;
 use crate::packages;
-use crate::records::previous_state::PreviousHostState;
+use crate::state::files::StateFile;
+use crate::state::moves::MoveList;
+use crate::state::previous::PreviousHostState;
 
 use super::data_lists::DataFolderLists;
 use super::host_preparation::{RecordTexts, sdtd_file_step};
@@ -36,7 +38,7 @@ pub(crate) fn push_move_record_removal(stage: &StageContext<'_>, found: &mut Fou
 
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
-        let path = paths.moves_file();
+        let path = MoveList::path(&paths);
         let mut steps = StepCollector::default();
 
         // If this plan has moves, its preparation of the hosts writes the list.

@@ -13,6 +13,7 @@ use crate::desired::compare::StepCollector;
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::paths::HostPaths;
 use crate::render::context::RenderContext;
+use crate::state::files::StateFile;
 
 use super::host_preparation::sdtd_file_step;
 use super::stage_context::RoleContext;
@@ -36,7 +37,7 @@ impl<'a> DataFolderLists<'a> {
     /// Returns the text of a host's list after the steps planned so far; `None` if it has none yet.
     fn list_text(&self, host: &HostName, facts: &HostFacts) -> Option<String> {
         let cluster = self.context.cluster;
-        let path = HostPaths::new(cluster, &cluster.hosts[host]).initialized_data_file();
+        let path = InitializedData::path(&HostPaths::new(cluster, &cluster.hosts[host]));
         let present = facts.files.get(&path).map(|file| &file.text);
         self.changed.get(host).or(present).cloned()
     }
@@ -65,7 +66,7 @@ impl<'a> DataFolderLists<'a> {
         steps: &mut StepCollector,
     ) {
         let before = self.list_text(&id.host, facts);
-        let list = InitializedData::parse(before.as_deref().unwrap_or_default());
+        let list = InitializedData::salvage(before.as_deref().unwrap_or_default());
         let after = list.without_instance(id).to_text();
         let start = steps.steps.len().saturating_sub(1);
         let step = self.replace_text(&id.host, before, after);
@@ -77,7 +78,7 @@ impl<'a> DataFolderLists<'a> {
         self.changed.insert(host.clone(), after.clone());
         let cluster = self.context.cluster;
         let paths = HostPaths::new(cluster, &cluster.hosts[host]);
-        sdtd_file_step(&paths, paths.initialized_data_file(), before, after)
+        sdtd_file_step(&paths, InitializedData::path(&paths), before, after)
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use tracing::debug;
 
+use sdtd_facts::RecordClaim;
 use sdtd_facts::{HostFacts, Ledger};
 use sdtd_inventory::Host;
 use sdtd_plan_model::{Batch, Plan, Step, UnitChange, ledger_removals, read_marked_block};
@@ -18,6 +19,8 @@ use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::PlanInput;
 use crate::packages;
 use crate::records::removed_services::find_removed_services;
+use crate::state::files::StateFile;
+use crate::state::previous::PreviousHostState;
 use crate::view::cluster_view::cluster_view;
 
 use super::clean_up::push_final_operation;
@@ -136,11 +139,7 @@ fn removal_steps(
     keep_data: bool,
 ) -> Vec<Step> {
     let paths = &HostPaths::new(input.cluster, host);
-    let data: BTreeSet<&String> = facts
-        .record
-        .iter()
-        .flat_map(|record| &record.data)
-        .collect();
+    let data: BTreeSet<&String> = facts.record.iter().flat_map(RecordClaim::data).collect();
 
     let mut steps = Vec::new();
     for unit in cluster_units(facts) {
@@ -257,11 +256,11 @@ fn cluster_state_removals(paths: &HostPaths, facts: &HostFacts, keep_data: bool)
 
     // The record stays: it says which numbers and versions the kept data belong to.
     let mut steps = Vec::new();
-    if facts.files.contains_key(&paths.previous_state_file()) {
-        steps.push(Step::remove(paths.previous_state_file()));
+    if facts.files.contains_key(&PreviousHostState::path(&paths)) {
+        steps.push(Step::remove(PreviousHostState::path(&paths)));
     }
 
-    for unit in facts.record.iter().flat_map(|record| &record.units) {
+    for unit in facts.record.iter().flat_map(RecordClaim::units) {
         let folder = paths.unit_state_folder(unit);
         if !facts.dirs.contains_key(&folder) {
             continue;

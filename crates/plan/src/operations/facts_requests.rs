@@ -12,6 +12,7 @@ use sdtd_facts::FactsRequest;
 use sdtd_inventory::{Cluster, HostConnection, Service};
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 
+use crate::desired::initialized_data::InitializedData;
 use crate::desired::needrestart;
 use crate::desired::{DesiredInstance, init_marker_path};
 use crate::hosts::firewall::FirewallPaths;
@@ -19,9 +20,16 @@ use crate::hosts::names::NamesPaths;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
 use crate::hosts::platform::python_interpreter_paths;
 use crate::hosts::preflight_fixes::PreflightFix;
+use crate::input::PlanInput;
 use crate::packages;
 use crate::placement::Placement;
 use crate::render::context::RenderContext;
+use crate::state::backups::{LastBackup, RecordedSchedule};
+use crate::state::files::StateFile;
+use crate::state::moves::MoveList;
+use crate::state::previous::PreviousHostState;
+use crate::state::restores::UnfinishedRestores;
+use crate::state::secrets::StoredSecrets;
 use crate::transitions::generated_values::with_generated_values;
 use crate::transitions::runtime_patches::release_file;
 
@@ -31,11 +39,12 @@ use super::drain::drain_markers;
 #[must_use]
 pub fn facts_requests(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<HostName, FactsRequest> {
     let no_facts = BTreeMap::new();
-    let cluster = &with_generated_values(cluster, catalog, &no_facts, "");
+    let cluster = &with_generated_values(PlanInput::of_new_hosts(cluster, catalog, &no_facts));
+    let input = PlanInput::of_new_hosts(cluster, catalog, &no_facts);
     let everywhere = every_role_on_every_host(cluster, catalog);
 
     // Templates read the folders of packages, which are not known yet.
-    let mut context = RenderContext::without_packages(cluster, catalog, &no_facts, &everywhere);
+    let mut context = RenderContext::without_packages(input, &everywhere);
     for host in cluster.hosts.keys() {
         for service in cluster.services.keys() {
             let key = (host.clone(), service.clone());
@@ -88,13 +97,13 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         paths.state_folder(),
         paths.package_store(),
         paths.incoming_folder(),
-        paths.initialized_data_file(),
-        paths.moves_file(),
-        paths.unfinished_restores_file(),
-        paths.last_backup_file(),
-        paths.backup_schedule_file(),
-        paths.secrets_file(),
-        paths.previous_state_file(),
+        InitializedData::path(&paths),
+        MoveList::path(&paths),
+        UnfinishedRestores::path(&paths),
+        LastBackup::path(&paths),
+        RecordedSchedule::path(&paths),
+        StoredSecrets::path(&paths),
+        PreviousHostState::path(&paths),
         paths.relay_folder(),
     ]);
     request.disks.insert(paths.package_store());

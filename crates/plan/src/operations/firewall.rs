@@ -74,7 +74,7 @@ fn firewall_batches(
     found: &mut FoundOperations,
 ) -> Result<Vec<Batch>, PlanError> {
     let cluster = stage.context.cluster;
-    let known = KnownAddresses::new(cluster, stage.context.catalog, facts);
+    let known = &stage.context.state.addresses;
     let mut batches = Vec::new();
     for host in hosts_of(cluster, leavers) {
         let (Some(facts), HostConnection::Ssh { .. }) = (facts.get(&host.name), &host.connection)
@@ -200,7 +200,7 @@ fn hosts_file(
     stage: &StageContext<'_>,
     paths: &FirewallPaths,
     facts: &HostFacts,
-    known: &KnownAddresses<'_>,
+    known: &KnownAddresses,
     leavers: Leavers,
 ) -> DesiredFile {
     let mut hosts: Vec<&Host> = hosts_of(stage.context.cluster, leavers).collect();
@@ -226,11 +226,7 @@ fn hosts_file(
 /// Returns a host's address, and its other addresses in the same /16: a board with both Ethernet
 /// and Wi-Fi connects from either. Addresses outside that /16 belong to containers, VPNs and the
 /// like.
-fn source_addresses(
-    stage: &StageContext<'_>,
-    known: &KnownAddresses<'_>,
-    host: &Host,
-) -> Vec<String> {
+fn source_addresses(stage: &StageContext<'_>, known: &KnownAddresses, host: &Host) -> Vec<String> {
     let context = stage.context;
     let main: Option<Ipv4Addr> = host.address.parse().ok().or_else(|| known.of(host));
     let floating = floating_address(context.cluster, context.catalog);

@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_facts::{Facts, HostFacts, HostRecord};
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::{Batch, FolderClaim, Step, format_move_records};
+use sdtd_plan_model::{Batch, FolderClaim, Step, format_move_records, parse_move_records};
 
 use crate::desired::compare::StepCollector;
 use crate::desired::needrestart;
 use crate::desired::{DesiredFile, DesiredFolder, sdtd_file};
-use crate::hosts::majority::{Electorate, Verdict};
 use crate::hosts::paths::{HostPaths, is_hook_path};
-use crate::hosts::role_moves;
 use crate::input::PlanError;
 use crate::parallel;
 use crate::records::predicted_facts::facts_after_waves;
-use crate::records::unfinished_restores::{find_unfinished_restores, parse_unfinished_restores};
+use crate::state::files::StateFile;
+use crate::state::moves::MoveList;
+use crate::state::restores::UnfinishedRestores;
+use crate::state::secrets::StoredSecrets;
 use crate::transitions::secret_settings::{
-    HostSecrets, SecretSetting, restore_secret_values, secret_settings, secrets_file_text,
-    secrets_file_text_without,
+    SecretSetting, restore_secret_values, secret_settings, secrets_to_store, stored_secrets_without,
 };
 
 use super::stage_context::StageContext;
@@ -44,7 +44,7 @@ pub(crate) fn push_ledger_repair(stage: &StageContext<'_>, found: &mut FoundOper
             path: paths.ledger_file(),
             before: Some("\0".to_owned()),
             after: ledger.to_text(),
-            owner: system_file_owner(&paths),
+            owner: paths.system_file_owner(),
             mode: "0644".to_owned(),
             is_internal: false,
         });
@@ -67,10 +67,9 @@ pub(crate) fn push_host_preparation(
     let cluster = stage.context.cluster;
     let moves = format_move_records(stage.input.moves);
 
-    let stored = HostSecrets::read(cluster, stage.context.facts);
     let mut secrets = secret_settings(cluster, stage.context.catalog);
     if stage.input.options.is_rollback {
-        restore_secret_values(&mut secrets, &stored, |host| {
+        restore_secret_values(&mut secrets, stage.input.state, |host| {
             let here = stage.desired.iter();
             let here = here.filter(|instance| &instance.member.id.host == host);
             let files = here.flat_map(|instance| &instance.files);
@@ -83,7 +82,7 @@ pub(crate) fn push_host_preparation(
     let are_all_on = stage.input.unreachable_hosts().next().is_none();
     let mut keepers = SecretKeepers::new();
     for secret in &secrets {
-        if are_all_on || secret.stored_value(cluster, stage.context.facts).is_some() {
+        if are_all_on || secret.stored_value(stage.input.state).is_some() {
             keepers.insert(
                 secret.storage_key(),
                 secret.keepers(cluster, stage.context.placement),
@@ -126,19 +125,19 @@ pub(crate) fn push_host_preparation(
 /// Whether these batches change what the hosts of a deployed cluster vote on. Repairing a minority
 /// does not.
 fn changes_agreed_state(stage: &StageContext<'_>, batches: &[Batch]) -> bool {
-    let (cluster, facts) = (stage.context.cluster, stage.context.facts);
-    let verdict = Electorate::of_members(cluster, facts).poll(|host, _| {
-        let paths = HostPaths::new(cluster, host);
-        let state = [
+    let (cluster, state) = (stage.context.cluster, stage.input.state);
+    let is_changed = |host: &HostName| {
+        let paths = &HostPaths::new(cluster, &cluster.hosts[host]);
+        let files = [
             paths.record_file(),
-            paths.secrets_file(),
-            paths.moves_file(),
+            StoredSecrets::path(paths),
+            MoveList::path(paths),
         ];
-        let own = batches.iter().filter(|batch| batch.host == host.name);
+        let own = batches.iter().filter(|batch| batch.host == *host);
         let mut steps = own.flat_map(|batch| &batch.steps);
-        Some(steps.any(|step| matches!(step, Step::File { path, .. } if state.contains(path))))
-    });
-    stage.input.agreed_record().is_some() && verdict != Verdict::Agreed(false)
+        steps.any(|step| matches!(step, Step::File { path, .. } if files.contains(path)))
+    };
+    state.shared.is_some() && !state.outlasts_change_of(is_changed)
 }
 
 /// The hosts that store each secret, by its key. A secret that is not listed is stored on all
@@ -161,19 +160,8 @@ fn push_secret_removal(
     for (name, paths, _) in stage.context.asked_hosts() {
         let facts = &facts[name];
         let mut steps = StepCollector::default();
-        match secrets_file_text_without(&paths, facts, |key| !is_kept_on(keepers, key, name)) {
-            Some(text) => {
-                _ = steps.add_file(
-                    facts,
-                    &secrets_file(&paths, text),
-                    system_file_owner(&paths).as_ref(),
-                )
-            }
-            None if facts.has_path(&paths.secrets_file()) => {
-                steps.steps.push(Step::remove(paths.secrets_file()))
-            }
-            None => {}
-        }
+        let kept = stored_secrets_without(&paths, facts, |key| !is_kept_on(keepers, key, name));
+        set_state_file(&mut steps, &paths, facts, kept.as_ref());
         batches.extend(found.batch_on(name, steps));
     }
 
@@ -182,10 +170,24 @@ fn push_secret_removal(
     found.push(operation.after([Dependency::Everything]));
 }
 
-fn secrets_file(paths: &HostPaths, text: String) -> DesiredFile {
-    DesiredFile {
-        mode: "0600".to_owned(),
-        ..sdtd_file(paths.secrets_file(), text)
+/// Adds the step that gives a host this content of a file, unless it has it; `None` removes the file.
+pub(super) fn set_state_file<T: StateFile>(
+    steps: &mut StepCollector,
+    paths: &HostPaths,
+    facts: &HostFacts,
+    content: Option<&T>,
+) {
+    let path = T::path(paths);
+    match content {
+        Some(content) => {
+            let file = DesiredFile {
+                mode: T::MODE.to_owned(),
+                ..sdtd_file(path, content.to_text())
+            };
+            steps.add_file(facts, &file, paths.system_file_owner().as_ref());
+        }
+        None if facts.has_path(&path) => steps.steps.push(Step::remove(path)),
+        None => {}
     }
 }
 
@@ -207,7 +209,7 @@ fn preparation_steps(
     let cluster = stage.context.cluster;
     let name = &host.name;
     let paths = HostPaths::new(cluster, host);
-    let root = system_file_owner(&paths);
+    let root = paths.system_file_owner();
     let mut steps = StepCollector::default();
 
     // The relay directory is cleaned when the lock is taken; this step only shows that in the plan.
@@ -220,10 +222,9 @@ fn preparation_steps(
     push_restore_list_repair(stage, &paths, facts, &mut steps);
 
     // Write the secrets before the record, which says that they exist.
-    if let Some(text) = secrets_file_text(files.secrets, &paths, facts, |key| {
-        is_kept_on(files.keepers, key, name)
-    }) {
-        steps.add_file(facts, &secrets_file(&paths, text), root.as_ref());
+    let is_kept = |key: &str| is_kept_on(files.keepers, key, name);
+    if let Some(secrets) = secrets_to_store(files.secrets, &paths, facts, is_kept) {
+        set_state_file(&mut steps, &paths, facts, Some(&secrets));
     }
     if let Some(text) = files.records.get(name) {
         let file = sdtd_file(paths.record_file(), text.clone());
@@ -240,10 +241,11 @@ fn preparation_steps(
     }
 
     if stage.stage.is_final() && !files.moves.is_empty() {
-        let now = facts.files.get(&paths.moves_file());
-        let text = role_moves::keep_earlier_move_records(files.moves, now);
-        let file = sdtd_file(paths.moves_file(), text);
-        steps.add_file(facts, &file, root.as_ref());
+        // An earlier version may have written the same moves in another form.
+        let now = MoveList::text_on(&paths, facts).unwrap_or_default();
+        let is_same = parse_move_records(now) == parse_move_records(files.moves);
+        let list = MoveList(if is_same { now } else { files.moves }.to_owned());
+        set_state_file(&mut steps, &paths, facts, Some(&list));
     }
     push_hooks(stage, &services, &paths, facts, &mut steps);
     if let Some(file) = needrestart::desired_drop_in(&paths, facts) {
@@ -269,23 +271,19 @@ fn push_restore_list_repair(
     facts: &HostFacts,
     steps: &mut StepCollector,
 ) {
-    let path = paths.unfinished_restores_file();
-    let Some(file) = facts.files.get(&path) else {
+    let Some(text) = UnfinishedRestores::text_on(paths, facts) else {
         return;
     };
-    let restores = find_unfinished_restores(stage.input);
-    let services = &stage.context.cluster.services;
-    if parse_unfinished_restores(&file.text).is_some_and(|own| {
-        (services.keys()).all(|service| own.get(service) == restores.get(service))
-    }) {
-        return;
-    }
-
-    if restores.is_empty() {
-        steps.steps.push(Step::remove(path));
-    } else {
-        let file = sdtd_file(path, serde_json::to_string(&restores).unwrap_or_default());
-        steps.add_file(facts, &file, system_file_owner(paths).as_ref());
+    let agreed = &stage.input.state.restores;
+    let mut services = stage.context.cluster.services.keys();
+    let own = UnfinishedRestores::parse(text);
+    if !own.is_some_and(|own| services.all(|service| own.get(service) == agreed.get(service))) {
+        set_state_file(
+            steps,
+            paths,
+            facts,
+            Some(agreed).filter(|all| !all.is_empty()),
+        );
     }
 }
 
@@ -315,7 +313,7 @@ fn push_hooks(
                 is_internal: false,
                 ..sdtd_file(path, text.to_owned())
             };
-            steps.add_file(facts, &file, system_file_owner(paths).as_ref());
+            steps.add_file(facts, &file, paths.system_file_owner().as_ref());
         }
     }
 }
@@ -367,18 +365,12 @@ pub(super) fn with_temporary_hook(
         path: hook_path.to_owned(),
         before: None,
         after: text.to_owned(),
-        owner: system_file_owner(paths),
+        owner: paths.system_file_owner(),
         mode: "0755".to_owned(),
         is_internal: true,
     };
     // An interrupted run may have left the hook and its marker, so they are also removed first.
     [&removal[..], &[hook], &steps, &removal].concat()
-}
-
-/// Returns the owner of files that belong to no service: root on a real host, and `None` on a local
-/// one, where it is sdtd's own user.
-pub(crate) fn system_file_owner(paths: &HostPaths) -> Option<String> {
-    paths.root.is_empty().then(|| "root".to_owned())
 }
 
 /// Returns the step that writes one of sdtd's internal files. `before` is the file's content at
@@ -393,7 +385,7 @@ pub(super) fn sdtd_file_step(
         path,
         before,
         after,
-        owner: system_file_owner(paths),
+        owner: paths.system_file_owner(),
         mode: "0644".to_owned(),
         is_internal: true,
     }

@@ -32,7 +32,7 @@ use crate::transitions::finalization::pinned_keys;
 use super::command_plan::unit_step;
 use super::drain::InstanceDrain;
 use super::dynamic_changes::RestartNeed;
-use super::host_preparation::{sdtd_folder, system_file_owner};
+use super::host_preparation::sdtd_folder;
 use super::instance_changes::InstanceChange;
 use super::security_changes::certificate_step;
 use super::stage_context::{RoleContext, StageContext};
@@ -55,7 +55,7 @@ impl RoleContext<'_> {
     ) -> InstanceComparison {
         let cluster = self.stage.context.cluster;
         let paths = HostPaths::new(cluster, &cluster.hosts[&desired.member.id.host]);
-        let root = system_file_owner(&paths);
+        let root = paths.system_file_owner();
         let owner_of = |path: &str, mode: &str| desired.owner_of(path, mode).or(root.as_ref());
         let mut found = InstanceComparison {
             change: InstanceChange::Tidy,

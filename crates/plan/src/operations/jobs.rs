@@ -95,7 +95,7 @@ fn with_secrets_digest(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -
     let mut job = job.clone();
     job.definition.secrets_digest =
         job_secrets_digest(input.cluster, input.catalog, name, |secret| {
-            secret.effective_value(input.cluster, input.facts, input.seed)
+            secret.effective_value(input.state, input.seed)
         });
     job
 }
@@ -208,7 +208,7 @@ fn changes_optional_needs(input: PlanInput<'_>, engine: &ServiceName) -> bool {
             .needs
             .contains(need.service());
         let footprint = input
-            .agreed_record()
+            .shared()
             .and_then(|record| record.services.get(engine));
         need.is_used_if_present()
             && footprint
@@ -327,9 +327,10 @@ mod tests {
             jobs.ok_or(Problem::new(ErrorCode::JobAgentLost, "down")),
         )]
         .into();
+        let state = crate::agree(&cluster, &catalog, &facts);
         let input = PlanInput {
             jobs,
-            ..PlanInput::of_facts(&cluster, &catalog, &facts)
+            ..PlanInput::new(&cluster, &catalog, &facts, &state)
         };
         let waves = [job_stop_waves(input)?, job_start_waves(input)].concat();
         Ok(waves

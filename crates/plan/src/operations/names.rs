@@ -17,7 +17,6 @@ use sdtd_plan_model::{Batch, Step, Wave};
 use crate::desired::compare::StepCollector;
 use crate::desired::{DesiredFile, sdtd_file};
 use crate::hosts::helper_unit::{HelperKind, HelperUnit};
-use crate::hosts::majority::Electorate;
 use crate::hosts::names::{KnownAddresses, NamesPaths, floating_address, names_of};
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanError;
@@ -43,18 +42,7 @@ pub(crate) fn push_name_keeping(
     }
     let (cluster, facts) = (stage.context.cluster, stage.context.facts);
     let listed = names_of(cluster.listed_hosts().map(|(_, host)| host));
-
-    let electorate = Electorate::of_members(cluster, facts);
-    let voters = electorate.voters.iter();
-    let kept: Vec<BTreeSet<String>> = voters
-        .map(|(host, facts)| NamesPaths::new(cluster, host).kept_names(facts))
-        .collect();
-    let mut in_use = listed.clone();
-    for name in kept.iter().flatten().filter(|name| !listed.contains(*name)) {
-        if electorate.confirms(kept.iter().map(|names| names.contains(name))) {
-            in_use.insert(name.clone());
-        }
-    }
+    let in_use = &listed | &stage.input.state.kept_names;
 
     let mut is_installed = false;
     for (host, facts) in stage.context.listed_hosts_with_facts() {
@@ -88,10 +76,10 @@ pub(crate) fn push_name_keeping(
 /// an address for 30 s, and peers then retry with backoff, so the verification would come too early.
 fn push_waits_for_moved_hosts(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let context = stage.context;
-    let known = KnownAddresses::new(context.cluster, context.catalog, context.facts);
+    let known = &context.state.addresses;
     let mut outdated = BTreeSet::new();
     for (host, facts) in context.listed_hosts_with_facts() {
-        outdated.extend(NamesPaths::new(context.cluster, host).outdated_names(&known, facts));
+        outdated.extend(NamesPaths::new(context.cluster, host).outdated_names(known, facts));
     }
 
     for role in stage.role_contexts() {
@@ -121,7 +109,7 @@ fn name_batches(
     found: &mut FoundOperations,
 ) -> Result<Vec<Batch>, PlanError> {
     let cluster = stage.context.cluster;
-    let known = KnownAddresses::new(cluster, stage.context.catalog, facts);
+    let known = &stage.context.state.addresses;
     let mut batches = Vec::new();
     for host in cluster.hosts.values() {
         let (Some(facts), HostConnection::Ssh { .. }) = (facts.get(&host.name), &host.connection)
@@ -140,9 +128,7 @@ fn name_batches(
         } else {
             let files = render_files(stage, host, names)?;
             write_helper_files(&paths.helper, facts, &files, &mut steps);
-            steps
-                .steps
-                .extend(address_steps(stage, host, facts, &known));
+            steps.steps.extend(address_steps(stage, host, facts, known));
             load_helper(paths.helper, facts, &mut steps);
         }
         batches.extend(found.batch_on(&host.name, steps));
@@ -155,7 +141,7 @@ fn address_steps(
     stage: &StageContext<'_>,
     host: &Host,
     facts: &HostFacts,
-    known: &KnownAddresses<'_>,
+    known: &KnownAddresses,
 ) -> Vec<Step> {
     let cluster = stage.context.cluster;
     let paths = NamesPaths::new(cluster, host);

@@ -30,7 +30,7 @@ pub(crate) fn stop_waves(input: PlanInput<'_>, view: &ClusterView) -> (Vec<Wave>
     for host in facts.values_mut() {
         if let Some(record) = &host.record {
             host.listening
-                .retain(|listener| !record.ports.contains(&listener.port));
+                .retain(|listener| !record.ports().contains(&listener.port));
         }
     }
     (waves, facts)

@@ -1,6 +1,7 @@
 //! Disables the units on replaced hosts, which would otherwise start at boot and duplicate the
 //! instances on their replacements.
 
+use sdtd_facts::RecordClaim;
 use sdtd_plan_model::UnitChange;
 
 use crate::desired::compare::StepCollector;
@@ -22,7 +23,7 @@ pub(crate) fn push_replaced_host_shutdown(stage: &StageContext<'_>, found: &mut 
         };
 
         let mut steps = StepCollector::default();
-        for unit in facts.record.iter().flat_map(|record| &record.units) {
+        for unit in facts.record.iter().flat_map(RecordClaim::units) {
             let state = facts.units.get(unit);
             if state.is_some_and(|state| state.active || state.enabled) {
                 steps.add_unit_change(unit, UnitChange::Disable, STOP_TIMEOUT);

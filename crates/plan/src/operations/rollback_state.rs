@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use sdtd_model::id::HostName;
-use sdtd_plan_model::{Batch, Step};
+use sdtd_plan_model::Batch;
 
 use crate::desired::compare::StepCollector;
-use crate::desired::{DesiredFile, sdtd_file};
-use crate::records::previous_state::PreviousHostState;
+use crate::state::previous::PreviousHostState;
 
-use super::host_preparation::system_file_owner;
+use super::host_preparation::set_state_file;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
@@ -25,17 +24,13 @@ pub(crate) fn push_rollback_state_saving(
             continue;
         };
 
-        // Only root may read the saved state: the saved files contain secrets.
-        let file = DesiredFile {
-            mode: "0600".to_owned(),
-            ..sdtd_file(paths.previous_state_file(), state.to_text())
-        };
         let mut steps = StepCollector::default();
-        if state.is_empty() {
-            steps.steps.push(Step::remove(file.path));
-        } else {
-            steps.add_file(facts, &file, system_file_owner(&paths).as_ref());
-        }
+        set_state_file(
+            &mut steps,
+            &paths,
+            facts,
+            Some(state).filter(|state| !state.is_empty()),
+        );
         batches.extend(found.batch_on(name, steps));
     }
 
@@ -51,11 +46,8 @@ pub(crate) fn push_rollback_state_saving(
 pub(crate) fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
-        let path = paths.previous_state_file();
         let mut steps = StepCollector::default();
-        if facts.files.contains_key(&path) {
-            steps.steps.push(Step::remove(path));
-        }
+        set_state_file::<PreviousHostState>(&mut steps, &paths, facts, None);
         batches.extend(found.batch_on(name, steps));
     }
     push_rollback_state_update(

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracing::debug;
 
 use sdtd_catalog::hook_environment;
-use sdtd_facts::{Facts, HostFacts, PathClaim, ServiceFootprint};
+use sdtd_facts::{Facts, HostFacts, HostRecord, PathClaim, ServiceFootprint};
 use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -27,21 +27,21 @@ use sdtd_plan_model::{
 
 use crate::desired::compare::StepCollector;
 use crate::desired::initialized_data::InitializedData;
-use crate::desired::{DesiredFile, init_marker_path, sdtd_file};
+use crate::desired::{init_marker_path, sdtd_file};
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::{PlanError, PlanInput};
 use crate::packages;
 use crate::planning_context::planned_placement;
-use crate::records::footprints::is_recorded_app;
 use crate::records::predicted_facts::facts_after_waves;
-use crate::records::previous_state::added_services;
 use crate::records::removed_services::{
     RemovedService, complete_removal, find_removed_services, is_key_of, returning_services,
 };
 use crate::render::certificates::installed_certificate;
-use crate::transitions::secret_settings::secrets_file_text_without;
+use crate::state::files::StateFile;
+use crate::state::previous::PreviousHostState;
+use crate::transitions::secret_settings::stored_secrets_without;
 
-use super::host_preparation::{record_text, system_file_owner, with_temporary_hook};
+use super::host_preparation::{record_text, set_state_file, with_temporary_hook};
 
 /// The timeout, in seconds, for a store to delete the paths of one service.
 const DELETE_TIMEOUT: u64 = 600;
@@ -78,9 +78,9 @@ pub(crate) fn services_to_remove(input: PlanInput<'_>) -> Result<Vec<RemovedServ
     }
 
     // An addition that was interrupted early is only known to a minority.
-    let added = added_services(input.cluster, input.facts);
+    let added = &input.state.added_services;
     let is_undone =
-        |service: &RemovedService| added.contains(&service.name) || !service.concerns_cluster();
+        |service: &RemovedService| added.contains_key(&service.name) || !service.concerns_cluster();
     let mut others = removed.iter().filter(|service| !is_undone(service));
     if let Some(other) = others.find(|service| !service.is_package()) {
         let cause = format!("{} is no longer in the inventory", other.name);
@@ -99,7 +99,7 @@ pub(crate) fn missing_member_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     if returning.is_empty() {
         return Vec::new();
     }
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     let mut problems = Vec::new();
     for (id, _) in &placement.leaving {
         let role = input.catalog.role_spec(&id.service, &id.role);
@@ -151,7 +151,7 @@ fn stop_batch(input: PlanInput<'_>, id: &InstanceId, within: u64) -> Option<Batc
     let is_recorded = facts
         .record
         .iter()
-        .any(|record| record.units.contains(&unit));
+        .any(|record| record.units().contains(&unit));
     let is_own = is_recorded || facts.owns_path(&paths.systemd_unit_file(&unit));
     let is_taken = facts
         .neighbours
@@ -209,7 +209,7 @@ pub(crate) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> 
             && let Some(record) = &host.record
         {
             host.listening
-                .retain(|listener| !record.ports.contains(&listener.port));
+                .retain(|listener| !record.ports().contains(&listener.port));
         }
     }
     (waves, facts)
@@ -230,7 +230,7 @@ pub(crate) fn last_waves(
         waves.extend(external_deletion_waves(input, view, service)?);
     }
 
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     let title = "remove what is left of the removed services";
     waves.extend(wave_on_hosts(input, title, |host| {
         let needed =
@@ -256,9 +256,9 @@ pub(crate) fn last_waves(
 pub(crate) fn rollback_end_wave(input: PlanInput<'_>) -> Option<Wave> {
     let is_due = input.options.is_rollback
         && input.options.instances_to_roll_back.is_empty()
-        && !added_services(input.cluster, input.facts).is_empty();
+        && !input.state.added_services.is_empty();
     wave_on_hosts(input, "remove the saved state", |host| {
-        let path = host.paths.previous_state_file();
+        let path = PreviousHostState::path(&host.paths);
         let exists = host.facts.files.contains_key(&path);
         if is_due && exists {
             vec![Step::remove(path)]
@@ -340,7 +340,7 @@ fn deletion_batch(
                 subject: owner.to_string(),
                 names: [TUNNEL_NAME.to_owned(), member.address.clone()].into(),
                 issuer: security.state.issuer_id().to_owned(),
-                issued_at: security.now,
+                issued_at: input.now,
                 life: DELETION_CERTIFICATE_LIFE,
             },
             pem: String::new(),
@@ -551,49 +551,28 @@ impl HostCleaner<'_> {
             return Vec::new();
         }
         let forgotten = all.filter(|service| !service.keeps_data());
-        let owner = system_file_owner(&self.paths);
+        let (paths, facts) = (&self.paths, self.facts);
         let mut steps = StepCollector::default();
 
-        let path = self.paths.initialized_data_file();
-        if let Some(file) = self.facts.files.get(&path) {
-            let mut list = InitializedData::parse(&file.text);
+        if let Some(text) = InitializedData::text_on(paths, facts) {
+            let mut list = InitializedData::salvage(text);
             for service in forgotten.clone() {
                 list = list.without_service(&service.name);
             }
-            steps.add_file(self.facts, &sdtd_file(path, list.to_text()), owner.as_ref());
+            set_state_file(&mut steps, paths, facts, Some(&list));
         }
 
         // An app's secrets are kept: it may have used them to encrypt data in other services.
-        let is_app = |name| {
-            self.facts
-                .record
-                .iter()
-                .any(|record| is_recorded_app(record, name))
-        };
-        let names: Vec<_> = forgotten.map(|service| &service.name).collect();
-        let text = secrets_file_text_without(&self.paths, self.facts, |key| {
-            names
-                .iter()
-                .any(|name| is_key_of(key, name) && !is_app(name))
+        let secrets = stored_secrets_without(paths, facts, |key| {
+            (forgotten.clone()).any(|service| !service.is_app && is_key_of(key, &service.name))
         });
-        let path = self.paths.secrets_file();
-        match text {
-            Some(text) => {
-                let file = DesiredFile {
-                    mode: "0600".to_owned(),
-                    ..sdtd_file(path, text)
-                };
-                steps.add_file(self.facts, &file, owner.as_ref());
-            }
-            None if self.facts.files.contains_key(&path) => steps.steps.push(Step::remove(path)),
-            None => {}
-        }
+        set_state_file(&mut steps, paths, facts, secrets.as_ref());
         steps.steps
     }
 
     /// Returns the step that writes the host's record as it is after the removal, if it differs.
     fn record_steps(&self, all: &[RemovedService]) -> Vec<Step> {
-        let Some(mut record) = self.facts.record.clone() else {
+        let Some(mut record) = self.record().cloned() else {
             return Vec::new();
         };
         for service in all.iter().filter(|service| self.takes_part_in(service)) {
@@ -601,8 +580,12 @@ impl HostCleaner<'_> {
         }
         let file = sdtd_file(self.paths.record_file(), record_text(&record));
         let mut steps = StepCollector::default();
-        steps.add_file(self.facts, &file, system_file_owner(&self.paths).as_ref());
+        steps.add_file(self.facts, &file, self.paths.system_file_owner().as_ref());
         steps.steps
+    }
+
+    fn record(&self) -> Option<&HostRecord> {
+        self.input.state.records.get(&self.host.name)
     }
 
     fn takes_part_in(&self, service: &RemovedService) -> bool {
@@ -618,13 +601,15 @@ impl HostCleaner<'_> {
     }
 
     fn recorded_footprints(&self) -> impl Iterator<Item = (&ServiceName, &ServiceFootprint)> {
-        self.facts.record.iter().flat_map(|record| &record.services)
+        self.record()
+            .into_iter()
+            .flat_map(|record| &record.services)
     }
 
     /// Returns the data directories of all services, since one service's data may be inside
     /// another's directory.
     fn recorded_data(&self) -> Vec<&String> {
-        let records = self.facts.record.iter();
+        let records = self.record().into_iter();
         records.flat_map(|record| &record.data).collect()
     }
 

@@ -8,6 +8,7 @@
 use tracing::debug;
 
 use sdtd_facts::HostFacts;
+use sdtd_facts::RecordClaim;
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleView, UnitChange, Wave};
 
 use crate::input::PlanInput;
@@ -194,7 +195,7 @@ fn is_running(input: PlanInput<'_>, member: &InstanceView) -> bool {
 
 /// Returns the cluster's units on a host, except those that another cluster has taken over.
 pub(super) fn cluster_units(facts: &HostFacts) -> impl Iterator<Item = &String> {
-    let units = facts.record.iter().flat_map(|record| &record.units);
+    let units = facts.record.iter().flat_map(RecordClaim::units);
     units.filter(|unit| {
         !facts
             .neighbours

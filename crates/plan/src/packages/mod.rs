@@ -231,7 +231,10 @@ pub(crate) fn cluster_packages_in_store<'a>(
         .filter(move |tree| {
             service_of_package(catalog, facts, tree).is_some_and(|name| {
                 cluster.services.contains_key(name)
-                    || facts.record.iter().any(|record| record.has_deployed(name))
+                    || facts
+                        .record
+                        .iter()
+                        .any(|record| record.services().any(|own| own == (name, true)))
             })
         })
 }
@@ -243,12 +246,9 @@ pub(crate) fn service_of_package<'a>(
     facts: &'a HostFacts,
     tree: &str,
 ) -> Option<&'a str> {
-    let recorded = facts
-        .record
-        .iter()
-        .flat_map(|record| record.versions.keys());
+    let recorded = facts.record.iter().flat_map(|record| record.services());
     let known = catalog.service_names().map(ServiceName::as_str);
-    let names = known.chain(recorded.map(String::as_str));
+    let names = known.chain(recorded.map(|(name, _)| name));
     // One service's name may be a prefix of another's, so the longest match wins.
     names
         .filter(|name| {

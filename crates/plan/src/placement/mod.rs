@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::{Catalog, RoleSpec};
-use sdtd_facts::HostRecord;
 use sdtd_inventory::{Cluster, RolePlacement};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -24,8 +23,8 @@ use sdtd_model::id::{HostName, InstanceId, RoleName, ServiceName};
 use sdtd_plan_model::RoleRef;
 
 use crate::desired::initialized_data::InitializedData;
-use crate::hosts::current_instances;
-use crate::hosts::renamed;
+use crate::state::shared::current_placement;
+use crate::state::{ClusterState, renames};
 
 /// The hosts and numbers of all instances, and those that join or leave.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -103,11 +102,11 @@ fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) 
 pub(crate) fn place_instances(
     cluster: &Cluster,
     catalog: &Catalog,
-    record: Option<&HostRecord>,
-    initialized_data: &InitializedData,
+    state: &ClusterState,
 ) -> Placement {
+    let record = state.shared.as_ref();
     let mut recorded = record
-        .map(|record| current_instances::recorded_placement(cluster, record))
+        .map(|record| current_placement(cluster, &record.placement))
         .unwrap_or_default();
     let numbers = record
         .map(|record| record.numbers.clone())
@@ -120,7 +119,7 @@ pub(crate) fn place_instances(
         cluster,
         catalog,
         recorded,
-        initialized_data,
+        initialized_data: &state.data_folders,
         done: Placement {
             numbers_before: numbers.clone(),
             numbers,
@@ -501,7 +500,7 @@ impl InstancePlacer<'_> {
 
         for name in stuck.keys() {
             let host = self.cluster.hosts.get(name);
-            if let Some(folder) = host.and_then(renamed::local_folder) {
+            if let Some(folder) = host.and_then(renames::local_folder) {
                 let cause = format!(
                     "{name} is a local host, and its folder has its name: if you only renamed the \
                      host, write `root: {folder}` below its new name"

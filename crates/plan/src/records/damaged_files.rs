@@ -20,7 +20,6 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan_model::parse_move_records;
 
 use crate::desired::DesiredInstance;
 use crate::desired::damage::{
@@ -30,13 +29,17 @@ use crate::desired::initialized_data::InitializedData;
 use crate::hosts::firewall::FirewallPaths;
 use crate::hosts::names::NamesPaths;
 use crate::hosts::paths::{HostPaths, is_hook_path, is_within};
+use crate::input::PlanInput;
 use crate::placement::{Placement, place_instances};
 use crate::render::context::RenderContext;
-use crate::transitions::secret_settings::parse_secrets;
+use crate::state::ClusterState;
+use crate::state::files::StateFile;
+use crate::state::moves::MoveList;
+use crate::state::previous::PreviousHostState;
+use crate::state::restores::UnfinishedRestores;
+use crate::state::secrets::StoredSecrets;
 
 use super::footprints::FootprintSource;
-use super::previous_state::PreviousHostState;
-use super::unfinished_restores::parse_unfinished_restores;
 
 /// The maximum number of files that a message lists by name; the rest are only counted.
 const MAX_LISTED_FILES: usize = 4;
@@ -44,41 +47,41 @@ const MAX_LISTED_FILES: usize = 4;
 /// The paths of damaged files, by host.
 pub type DamagedFiles = BTreeMap<HostName, BTreeSet<String>>;
 
-/// Rebuilds, in the facts, the record of each host whose record is damaged. `agreed` is the state
-/// that the intact records agree on.
+/// Gives each host whose record is damaged one that is made from the state. It has no vote. Returns
+/// whether there was such a host.
 pub(crate) fn rebuild_damaged_records(
     cluster: &Cluster,
     catalog: &Catalog,
-    agreed: Option<&HostRecord>,
+    state: &ClusterState,
     facts: &mut Facts,
-) {
+) -> bool {
     let needs_record = |host: &HostFacts| host.record.is_none() && has_damaged_record(host);
     if !facts.values().any(needs_record) {
-        return;
+        return false;
     }
 
-    let initialized_data = InitializedData::from_hosts(cluster, facts);
-    let placement = place_instances(cluster, catalog, agreed, &initialized_data);
-    let context = RenderContext::without_packages(cluster, catalog, facts, &placement);
+    let placement = place_instances(cluster, catalog, state);
+    let context =
+        RenderContext::without_packages(PlanInput::new(cluster, catalog, facts, state), &placement);
 
     let mut rebuilt = Vec::new();
     for (name, host) in &cluster.hosts {
         if !facts.get(name).is_some_and(needs_record) {
             continue;
         }
-        let shared = match agreed {
-            Some(record) => record.clone(),
+        let shared = match &state.shared {
+            Some(shared) => shared.to_record(cluster, name),
             None => record_of_inventory(cluster, name, &placement),
         };
         debug!(host = %name, "rebuilding a damaged record");
-        let record = record_for_host(&context, host, &shared, &initialized_data);
-        rebuilt.push((name, record));
+        rebuilt.push((name, record_for_host(&context, host, &shared)));
     }
     for (name, record) in rebuilt {
         facts
             .entry(name.clone())
-            .and_modify(|host| host.record = Some(record));
+            .and_modify(|host| host.record = Some(record.into()));
     }
+    true
 }
 
 /// Returns the cluster-wide part of the record that a first deploy would write.
@@ -98,12 +101,8 @@ fn record_of_inventory(cluster: &Cluster, host: &HostName, placement: &Placement
 
 /// Replaces the host-specific part of `shared` by what the host's facts and the lists of data
 /// folders show.
-fn record_for_host(
-    context: &RenderContext<'_>,
-    host: &Host,
-    shared: &HostRecord,
-    initialized_data: &InitializedData,
-) -> HostRecord {
+fn record_for_host(context: &RenderContext<'_>, host: &Host, shared: &HostRecord) -> HostRecord {
+    let initialized_data = &context.state.data_folders;
     let (cluster, catalog) = (context.cluster, context.catalog);
     let facts = &context.facts[&host.name];
     let paths = HostPaths::new(cluster, host);
@@ -113,12 +112,7 @@ fn record_for_host(
         host,
     };
     let mut record = HostRecord {
-        host: host.name.clone(),
         release: facts.release.clone(),
-        owns: BTreeSet::new(),
-        data: BTreeSet::new(),
-        units: BTreeSet::new(),
-        ports: BTreeSet::new(),
         services: BTreeMap::new(),
         ..shared.clone()
     };
@@ -294,18 +288,18 @@ impl DamageFinder<'_> {
     }
 
     fn check_state_files(&mut self, paths: &HostPaths, has_data: bool) {
-        self.check(&paths.secrets_file(), |text| parse_secrets(text).is_none());
-        self.check(&paths.unfinished_restores_file(), |text| {
-            parse_unfinished_restores(text).is_none()
+        self.check_state_file::<StoredSecrets>(paths);
+        self.check_state_file::<UnfinishedRestores>(paths);
+        self.check_state_file::<PreviousHostState>(paths);
+        self.check_state_file::<MoveList>(paths);
+        self.check_state_file::<InitializedData>(paths);
+        self.check(&InitializedData::path(paths), |text| {
+            text.is_empty() && has_data
         });
-        self.check(&paths.previous_state_file(), PreviousHostState::is_damaged);
-        self.check(&paths.moves_file(), |text| {
-            let has_invalid_line = parse_move_records(text).len() != text.lines().count();
-            text.is_empty() || has_torn_lines(text) || has_invalid_line
-        });
-        self.check(&paths.initialized_data_file(), |text| {
-            InitializedData::is_damaged(text) || (text.is_empty() && has_data)
-        });
+    }
+
+    fn check_state_file<T: StateFile>(&mut self, paths: &HostPaths) {
+        self.check(&T::path(paths), |text| T::parse(text).is_none());
     }
 }
 

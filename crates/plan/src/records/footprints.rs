@@ -12,7 +12,7 @@ use tracing::debug;
 
 use sdtd_catalog::app_definition::{APP_VERSION, AppDefinition};
 use sdtd_catalog::{Catalog, RenderError, ServiceFolder, TemplateRenderer};
-use sdtd_facts::{ExternalPath, HostRecord, RoleFootprint, ServiceFootprint};
+use sdtd_facts::{ExternalPath, FixedKey, HostRecord, RoleFootprint, ServiceFootprint};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::{InstanceId, ServiceName};
 
@@ -143,7 +143,7 @@ impl FootprintSource<'_> {
 
         let mut settings = folder.descriptor.default_settings();
         for (setting, value) in &mut settings {
-            if let Some(text) = record.fixed.get(&format!("{name}.{setting}")) {
+            if let Some(text) = record.fixed.get(&FixedKey::setting(name, setting)) {
                 *value = serde_json::from_str(text).unwrap_or_else(|_| Json::from(text.as_str()));
             }
         }

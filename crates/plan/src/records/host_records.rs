@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sdtd_catalog::{RenderError, hook_environment};
-use sdtd_facts::{HostAccess, HostRecord, RECORD_FORMAT, invalid_record_field};
+use sdtd_facts::{
+    FixedKey, FixedValues, HostAccess, HostRecord, RECORD_FORMAT, invalid_record_field,
+};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
-use crate::desired::initialized_data::InitializedData;
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 use crate::placement::Placement;
@@ -20,22 +21,18 @@ use crate::transitions::addresses::ChangedAddress;
 use crate::transitions::finalization::versions_not_finalized;
 use crate::transitions::generated_values::fixed_values;
 use crate::transitions::host_replacement;
-use crate::transitions::migrations::earlier_value_key;
 use crate::transitions::relocation::{addresses_to_keep, hosts_missing_relocation, is_relocated};
 use crate::transitions::security_steps::security_record_during;
 
 use super::footprints::FootprintSource;
-use super::removed_services::{carry_over, find_removed_services, is_key_of};
+use super::removed_services::{carry_over, find_removed_services};
 use super::unlisted_topics::topics_to_record;
-
-/// The suffix of the key under which an instance's first data directory is recorded.
-const FIRST_FOLDER_SUFFIX: &str = " first data folder";
 
 /// Refuses changes of values that are fixed since the first deploy.
 ///
 /// A setting may change while it is migrated, and a voter's address where a driver can update it.
 pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
-    let Some(record) = input.agreed_record() else {
+    let Some(record) = input.shared() else {
         return Vec::new();
     };
 
@@ -58,13 +55,7 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
     }
 
     // An instance that never had data may get another first data folder.
-    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
-    fixed.retain(|key, _| {
-        let id = key
-            .strip_suffix(FIRST_FOLDER_SUFFIX)
-            .and_then(|id| id.parse().ok());
-        id.is_none_or(|id| initialized_data.has_instance(&id))
-    });
+    fixed.retain(|key, _| !matches!(key, FixedKey::FirstFolder(id) if !input.state.data_folders.has_instance(id)));
 
     for (key, new) in &fixed {
         let Some(old) = record.fixed.get(key).filter(|old| *old != new) else {
@@ -72,38 +63,28 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
         };
         let problem = match ChangedAddress::from_fixed_value(input, key, old, new) {
             Some(change) => change.address_change_refusal(input),
-            None => Some(fixed_value_refusal(input, key, old, new)),
+            None => Some(fixed_value_refusal(key, old, new)),
         };
-        refused.extend(problem.map(|problem| (key.clone(), problem)));
+        refused.extend(problem.map(|problem| (key.to_string(), problem)));
     }
     refused.into_values().collect()
 }
 
-fn fixed_value_refusal(input: PlanInput<'_>, key: &str, old: &str, new: &str) -> Problem {
+fn fixed_value_refusal(key: &FixedKey, old: &str, new: &str) -> Problem {
     let cause = format!("`{key}` can't change from `{old}` to `{new}` after the first deployment");
-    let services = input.cluster.services.keys();
-    Problem {
-        services: services
-            .filter(|name| is_key_of(key, name))
-            .cloned()
-            .collect(),
-        ..Problem::new(ErrorCode::FixedSettingChanged, cause).with_help(fixed_value_help(key, old))
-    }
-}
-
-/// Returns help on restoring a fixed value in the inventory. `key` has a form such as
-/// `service.setting`.
-fn fixed_value_help(key: &str, old: &str) -> String {
-    match key.split_once('.') {
-        _ if key.ends_with(FIRST_FOLDER_SUFFIX) => {
+    let help = match key {
+        FixedKey::FirstFolder(_) => {
             format!("put the folder that holds {old} first under `data:` again")
         }
-        Some((service, setting)) if !key.contains('@') => {
+        FixedKey::Setting(service, setting) => {
             let old = if old.is_empty() { "\"\"" } else { old };
             format!("write `{setting}: {old}` under `{service}:` again")
         }
         _ => format!("undo that change in the inventory, so that it is `{old}` again"),
-    }
+    };
+    Problem::new(ErrorCode::FixedSettingChanged, cause)
+        .about(key.service())
+        .with_help(help)
 }
 
 fn describe_prefix(prefix: Option<&str>) -> String {
@@ -117,7 +98,7 @@ fn describe_prefix(prefix: Option<&str>) -> String {
 pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<ChangedAddress> {
     let fixed = current_fixed_values(input, placement);
     let mut changed = BTreeMap::new();
-    if let Some(record) = input.agreed_record() {
+    if let Some(record) = input.shared() {
         for (key, new) in &fixed {
             let old = record.fixed.get(key).filter(|old| *old != new);
             let change = old.and_then(|old| ChangedAddress::from_fixed_value(input, key, old, new));
@@ -129,11 +110,16 @@ pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<Cha
 
 /// Returns the values that can't change after the first deploy: settings, the addresses that
 /// members store, and first data folders.
-fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap<String, String> {
+fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> FixedValues {
     let mut all = fixed_values(input.cluster, input.catalog);
     let no_facts = BTreeMap::new();
-    let context =
-        RenderContext::without_packages(input.cluster, input.catalog, &no_facts, placement);
+    let context = RenderContext::without_packages(
+        PlanInput {
+            facts: &no_facts,
+            ..input
+        },
+        placement,
+    );
 
     for (id, _) in &placement.instances {
         let role = input.catalog.role_spec(&id.service, &id.role);
@@ -157,7 +143,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
                 continue;
             };
             let at = format!("{}:{port}", member.address);
-            all.insert(format!("{} {name}", member.id), at);
+            all.insert(FixedKey::Address(id.clone(), name.clone()), at);
         }
 
         // The first data directory is fixed, since files that were written there are expected
@@ -167,7 +153,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
                 .env
                 .get(hook_environment::DATA)
                 .and_then(|all| all.split(':').next());
-            let key = format!("{}{FIRST_FOLDER_SUFFIX}", member.id);
+            let key = FixedKey::FirstFolder(id.clone());
             all.extend(first.map(|first| (key, first.to_owned())));
         }
     }
@@ -216,7 +202,7 @@ pub(crate) fn new_records(
         for (key, value) in current_fixed_values(PlanInput { cluster, ..input }, placement) {
             fixed.entry(key).or_insert(value);
         }
-        fixed.insert(earlier_value_key(&transition.key), transition.from.clone());
+        fixed.extend(transition.key.earlier().zip(Some(transition.from.clone())));
     }
 
     let finalized: BTreeMap<String, String> = versions_not_finalized(input)
@@ -315,11 +301,8 @@ pub(crate) fn new_records(
             services,
         };
 
-        let own = input.facts.get(host).and_then(|own| own.record.as_ref());
-        if let Some(old) = own.or(input.agreed_record()) {
-            for service in &removed {
-                carry_over(service, input.cluster, old, &mut record);
-            }
+        for service in &removed {
+            carry_over(input, service, &mut record);
         }
         let paths = HostPaths::new(input.cluster, host_spec);
         if let Some(field) = invalid_record_field(&record, &paths.state_folder()) {

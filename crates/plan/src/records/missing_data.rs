@@ -9,8 +9,9 @@ use sdtd_model::id::{HostName, InstanceId};
 use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::paths::HostPaths;
-use crate::hosts::role_moves;
 use crate::render::context::RenderContext;
+use crate::state::files::StateFile;
+use crate::state::moves;
 
 /// Refuses to start instances that lost their data, unless they are to be reinitialized. Also
 /// refuses to reinitialize an instance that holds the only copy of its data.
@@ -39,7 +40,8 @@ pub(crate) fn empty_start_refusals(
     }
 
     // An interrupted reinitialization may have left files in the folders.
-    let begun = role_moves::instances_to_reinitialize(context.cluster, context.facts);
+    let begun =
+        moves::instances_to_reinitialize(context.cluster, context.facts, &context.state.moves);
     for id in instances_to_reinitialize {
         let is_placed = desired.iter().any(|instance| &instance.member.id == id);
         let role = context.catalog.role_spec(&id.service, &id.role);
@@ -70,7 +72,7 @@ pub(crate) fn has_data_to_set_aside(
 ) -> bool {
     let id = &desired.member.id;
     let facts = &context.facts[&id.host];
-    let on_all_hosts = InitializedData::from_hosts(context.cluster, context.facts);
+    let on_all_hosts = &context.state.data_folders;
     if !on_all_hosts.lost_folders(desired, facts).is_empty() {
         return false;
     }
@@ -78,10 +80,12 @@ pub(crate) fn has_data_to_set_aside(
     // A host's own list drops the instance just before it starts empty. After that, its folders
     // have the beginning of the new copy.
     let paths = HostPaths::new(context.cluster, &context.cluster.hosts[&id.host]);
-    let own_list = facts.files.get(&paths.initialized_data_file());
+    let own_list = facts.files.get(&InitializedData::path(&paths));
     let is_listed =
-        own_list.is_some_and(|file| InitializedData::parse(&file.text).has_instance(id));
-    is_listed || !role_moves::instances_to_reinitialize(context.cluster, context.facts).contains(id)
+        own_list.is_some_and(|file| InitializedData::salvage(&file.text).has_instance(id));
+    is_listed
+        || !moves::instances_to_reinitialize(context.cluster, context.facts, &context.state.moves)
+            .contains(id)
 }
 
 fn wiped_host_problem<'a>(

@@ -1,4 +1,4 @@
-//! The cluster state that hosts store, and the decisions that follow from it.
+//! What hosts are to store, and the decisions that follow from the state (`state/`).
 //!
 //! sdtd keeps no state on the operator's machine that a plan depends on. State that the inventory
 //! can't express is stored on the hosts:
@@ -7,16 +7,14 @@
 //!   shows what has left the inventory: `footprints.rs`, `removed_services.rs`,
 //!   `unlisted_topics.rs`.
 //! - The ledger lists what sdtd may remove (`ownership.rs`), such as `obsolete_files.rs`.
-//! - Other files have the state for a rollback (`previous_state.rs`), the folders that held data
-//!   (`missing_data.rs`), the restores that have not ended (`unfinished_restores.rs`), and the last
-//!   backup with its schedule (`backup_records.rs`).
+//! - Other files have the state for a rollback (`previous_state.rs`), and the folders that held data
+//!   (`missing_data.rs`).
 //!
 //! `damaged_files.rs` finds the files that a power cut or a failing SD card has damaged, and
 //! `outdated_instances.rs` the instances that a deploy has not reached.
 //! `predicted_facts.rs` predicts the facts after some steps, and `drift.rs` finds what has changed
 //! on the hosts since a plan was made.
 
-pub(crate) mod backup_records;
 pub(crate) mod damaged_files;
 pub(crate) mod drift;
 pub(crate) mod footprints;
@@ -28,5 +26,4 @@ pub(crate) mod ownership;
 pub(crate) mod predicted_facts;
 pub(crate) mod previous_state;
 pub(crate) mod removed_services;
-pub(crate) mod unfinished_restores;
 pub(crate) mod unlisted_topics;

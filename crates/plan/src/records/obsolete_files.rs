@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::Catalog;
+use sdtd_facts::RecordClaim;
 use sdtd_facts::{FileFact, HostFacts, PathClaim};
 use sdtd_inventory::Cluster;
 use sdtd_model::id::HostName;
@@ -42,7 +43,7 @@ pub(crate) fn unqueried_config_files(
 
         // The record lists the desired files; the ledger also lists those that an interrupted run
         // left.
-        let in_record = facts.record.iter().flat_map(|record| &record.owns);
+        let in_record = facts.record.iter().flat_map(RecordClaim::files);
         let files: BTreeSet<String> = in_record
             .chain(ledger_files(facts))
             .filter(|path| !facts.files.contains_key(*path))

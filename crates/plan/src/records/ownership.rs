@@ -25,11 +25,13 @@ use crate::desired::needrestart;
 use crate::hosts::helper_unit::{HelperKind, HelperUnit};
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
+use crate::state::ClusterState;
 
 /// Derives a ledger from the record for each host whose ledger is missing or damaged.
 pub(crate) fn derive_missing_ledgers(
     cluster: &Cluster,
     catalog: &Catalog,
+    state: &ClusterState,
     facts: &mut BTreeMap<HostName, HostFacts>,
 ) {
     for (name, facts) in facts {
@@ -38,7 +40,7 @@ pub(crate) fn derive_missing_ledgers(
         };
         let paths = HostPaths::new(cluster, host);
         let is_torn = facts.damaged_files.contains(&paths.ledger_file());
-        let Some(record) = &facts.record else {
+        let Some(record) = state.records.get(name) else {
             // The record is written before anything else, so the resources of the lost entries were
             // not created yet.
             facts.is_ledger_derived = is_torn;

@@ -4,20 +4,22 @@
 //! The scenarios in `tests/` compare the predictions with what steps do: each file step of a later
 //! stage names the content that it expects, and fails if the file differs.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use tracing::debug;
 
 use sdtd_facts::{
-    DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, UnitState, parse_record,
+    DirFact, Facts, FileFact, HostFacts, Ledger, PathClaim, UnitFact, UnitState, parse_record,
 };
-use sdtd_inventory::Cluster;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Step, UnitChange, Wave, replace_marked_block};
 
 use crate::desired::DesiredInstance;
-use crate::hosts::paths::{HostPaths, LEDGER_SUFFIX, RECORD_SUFFIX};
+use crate::hosts::paths::{LEDGER_SUFFIX, RECORD_SUFFIX};
+use crate::input::PlanInput;
 use crate::packages::dpkg_marker_files;
+use crate::state::{ClusterState, agree};
 
 /// Predicts the facts of the hosts after these waves, assuming that all started instances are
 /// ready.
@@ -45,15 +47,36 @@ pub(crate) fn facts_after_waves(
     facts
 }
 
-/// Parses the records of the listed hosts from their predicted files, after a stage. A host that
-/// was outvoted may have had the stage's record already, so that no step has written it.
-pub(crate) fn reread_records(cluster: &Cluster, facts: &mut BTreeMap<HostName, HostFacts>) {
-    for (name, host) in cluster.listed_hosts() {
-        let path = HostPaths::new(cluster, host).record_file();
-        if let Some(own) = facts.get_mut(name)
-            && let Some(Ok(record)) = own.files.get(&path).map(|file| parse_record(&file.text))
-        {
-            own.record = Some(record);
+/// The facts that are predicted for some point of a plan, and the state that follows from them.
+pub(crate) struct PredictedHosts<'a> {
+    facts: Cow<'a, Facts>,
+    state: Cow<'a, ClusterState>,
+}
+
+impl<'a> PredictedHosts<'a> {
+    /// Returns the hosts before any step.
+    pub(crate) fn at_start(input: PlanInput<'a>) -> Self {
+        Self {
+            facts: Cow::Borrowed(input.facts),
+            state: Cow::Borrowed(input.state),
+        }
+    }
+
+    /// Returns the hosts of the input's cluster when they have these facts.
+    pub(crate) fn with_facts(input: PlanInput<'_>, facts: Facts) -> Self {
+        let state = Cow::Owned(agree(input.cluster, input.catalog, &facts));
+        Self {
+            facts: Cow::Owned(facts),
+            state,
+        }
+    }
+
+    /// Returns the input for what is planned at this point.
+    pub(crate) fn input<'b>(&'b self, input: PlanInput<'b>) -> PlanInput<'b> {
+        PlanInput {
+            facts: &self.facts,
+            state: &self.state,
+            ..input
         }
     }
 }
@@ -97,7 +120,8 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             if path.ends_with(RECORD_SUFFIX) {
                 host.record = parse_record(after)
                     .inspect_err(|_| debug!(%path, "a planned record can't be parsed again"))
-                    .ok();
+                    .ok()
+                    .map(Into::into);
             }
             if path.ends_with(LEDGER_SUFFIX) {
                 host.ledger = Some(Ledger::parse(after));

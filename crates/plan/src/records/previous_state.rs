@@ -14,9 +14,9 @@
 //!    of root's, and its mode is not believed.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use sdtd_facts::{Facts, FileFact, HostFacts, is_garbled};
+use sdtd_facts::{FileFact, HostFacts, is_garbled};
 use sdtd_inventory::Cluster;
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
@@ -27,167 +27,23 @@ use crate::desired::config_fingerprint::config_fingerprint;
 use crate::desired::damage::{is_damaged, is_deployed_as_desired};
 use crate::desired::initialized_data::InitializedData;
 use crate::desired::{DesiredFile, DesiredInstance, sdtd_file};
-use crate::hosts::majority::Electorate;
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::{PackageTrees, PlanInput};
 use crate::packages;
 use crate::packages::extra_files::{obsolete_extra_files, restored_extra_files};
 use crate::render::context::RenderContext;
+use crate::state::files::StateFile;
+use crate::state::previous::PreviousHostState;
 use crate::transitions::finalization::pinned_keys;
 
 use super::obsolete_files::ObsoleteFiles;
-use super::removed_services::is_deployed;
-
-/// The first line of the file with the previous state.
-const HEADER_LINE: &str =
-    "# What this host had before its last change; `sdtd rollback` brings it back.\n";
-
-/// The second and the last line of the file with the previous state.
-const BEGIN_LINE: &str = "begin\n";
-const END_LINE: &str = "\nend\n";
-
-/// The line after a file whose last line has no line break.
-const NO_FINAL_NEWLINE: &str = "no-final-newline";
 
 /// The permissions that a restored file may have. Only its owner can write it, and it is not setuid.
 const ROOT_FILE_BITS: u32 = 0o755;
 /// The same for a text that a service owned. A file that others can't read belongs to the service.
 const SERVICE_FILE_BITS: u32 = 0o750;
 
-/// The files and links that a host's last change replaced.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PreviousHostState {
-    /// The hash of the state to which the change led.
-    target: String,
-    /// The earlier texts of changed files, by path.
-    files: BTreeMap<String, String>,
-    /// The modes of those among `files` that the change removed as obsolete, by path.
-    removed: BTreeMap<String, String>,
-    /// The paths of those among `files` that belonged to a service, and not to root.
-    service_owned: BTreeSet<String>,
-    /// The earlier targets of changed links, by path.
-    links: BTreeMap<String, String>,
-    /// The services that the change added, each with the hash of the state it led to on all hosts.
-    added: BTreeMap<ServiceName, String>,
-}
-
 impl PreviousHostState {
-    /// Parses the file in which a host keeps its previous state.
-    #[must_use]
-    pub fn parse(text: &str) -> Self {
-        let mut read = Self::default();
-        let mut file: Option<String> = None;
-        for line in text.split_terminator('\n') {
-            if let (NO_FINAL_NEWLINE, Some(path)) = (line, &file) {
-                read.files.entry(path.clone()).or_default().pop();
-                continue;
-            }
-            if let (Some(line), Some(path)) = (line.strip_prefix('|'), &file) {
-                let text = read.files.entry(path.clone()).or_default();
-                *text += &format!("{line}\n");
-                continue;
-            }
-
-            // The paths of a local host may contain spaces.
-            match line.split_once(' ') {
-                Some(("target", hash)) => hash.clone_into(&mut read.target),
-                Some(("link", both)) => {
-                    if let Some((path, to)) = both.split_once(" /") {
-                        read.links.insert(path.to_owned(), format!("/{to}"));
-                    }
-                }
-                Some(("added", both)) => {
-                    let (name, hash) = both.split_once(' ').unwrap_or_default();
-                    if let Ok(name) = name.parse() {
-                        read.added.insert(name, hash.to_owned());
-                    }
-                }
-                Some(("removed", both)) => {
-                    if let Some((mode, path)) = both.split_once(' ') {
-                        read.removed.insert(path.to_owned(), mode.to_owned());
-                    }
-                }
-                Some(("service-owned", path)) => _ = read.service_owned.insert(path.to_owned()),
-                Some(("file", path)) => {
-                    read.files.insert(path.to_owned(), String::new());
-                    file = Some(path.to_owned());
-                }
-                _ => {}
-            }
-        }
-        read
-    }
-
-    /// Returns the text of the file in which a host keeps its previous state.
-    /// It has the files line by line, so that secrets can be masked by their keys.
-    #[must_use]
-    pub fn to_text(&self) -> String {
-        let mut text = format!("{HEADER_LINE}{BEGIN_LINE}target {}\n", self.target);
-        for (name, hash) in &self.added {
-            text += &format!("added {name} {hash}\n");
-        }
-        for (path, to) in &self.links {
-            text += &format!("link {path} {to}\n");
-        }
-        for (path, mode) in &self.removed {
-            text += &format!("removed {mode} {path}\n");
-        }
-        for path in &self.service_owned {
-            text += &format!("service-owned {path}\n");
-        }
-        for (path, old) in &self.files {
-            text += &format!("file {path}\n");
-            text.extend(old.split_terminator('\n').map(|line| format!("|{line}\n")));
-            if !old.is_empty() && !old.ends_with('\n') {
-                text += &format!("{NO_FINAL_NEWLINE}\n");
-            }
-        }
-        text + END_LINE.trim_start()
-    }
-
-    /// Whether the text of the file is truncated, garbled or invalid. A rollback would spread that damage.
-    #[must_use]
-    pub fn is_damaged(text: &str) -> bool {
-        let is_complete = text
-            .strip_prefix(HEADER_LINE)
-            .is_some_and(|rest| rest.starts_with(BEGIN_LINE) && rest.ends_with(END_LINE));
-        !is_complete || text.contains('\0') || !Self::parse(text).has_valid_values()
-    }
-
-    fn has_valid_values(&self) -> bool {
-        let is_hash = |hash: &String| hash.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let is_mode =
-            |mode: &String| mode.len() == 4 && mode.bytes().all(|byte| matches!(byte, b'0'..=b'7'));
-        let is_path = |path: &String| {
-            path.starts_with('/') && !path.contains(char::is_control) && !path.contains("/../")
-        };
-        let mut paths = (self.files.keys().chain(self.removed.keys()))
-            .chain(self.links.keys().chain(self.links.values()));
-        is_hash(&self.target)
-            && self.added.values().all(is_hash)
-            && self.removed.values().all(is_mode)
-            && paths.all(is_path)
-    }
-
-    /// Whether there is nothing to roll back.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.files.is_empty() && self.links.is_empty() && self.added.is_empty()
-    }
-
-    /// Whether the last change added services.
-    #[must_use]
-    pub fn adds_services(&self) -> bool {
-        !self.added.is_empty()
-    }
-
-    /// Whether a rollback needs an unpacked package, given by its folder.
-    #[must_use]
-    pub fn needs_package(&self, tree: &str) -> bool {
-        self.links.values().any(|to| to == tree)
-            || self.files.values().any(|text| text.contains(tree))
-    }
-
     /// If an interrupted run of the same change saved `earlier`, prefers its entries, which are the
     /// true old state. Otherwise changes nothing.
     fn merge_if_same_change(mut self, earlier: &Self) -> Self {
@@ -265,16 +121,6 @@ fn restrict_mode(mode: &str, allowed: u32) -> String {
     format!("{:04o}", bits & allowed)
 }
 
-/// Reads a host's saved state from before the last change; `None` if it is missing or damaged.
-#[must_use]
-pub(crate) fn read_previous_state(
-    paths: &HostPaths,
-    facts: &HostFacts,
-) -> Option<PreviousHostState> {
-    let file = facts.files.get(&paths.previous_state_file())?;
-    (!PreviousHostState::is_damaged(&file.text)).then(|| PreviousHostState::parse(&file.text))
-}
-
 /// Returns the state that each host should keep: the present files and links that the plan changes,
 /// or the state that it has saved if the plan changes none.
 #[must_use]
@@ -294,7 +140,7 @@ pub(crate) fn states_to_keep(
         sha256_hex(&targets.collect::<String>())[..16].to_owned()
     });
 
-    let mut added = agreed_additions(cluster, all_facts);
+    let mut added = context.state.added_services.clone();
     // After a later change, even on other hosts only, adding these services is no longer the last
     // change.
     added.retain(|_, target| *target == *cluster_target);
@@ -302,7 +148,7 @@ pub(crate) fn states_to_keep(
     // A first deploy has no state before it.
     if all_facts.values().any(|facts| facts.record.is_some()) {
         let services = cluster.services.keys();
-        let new = services.filter(|name| !is_deployed(cluster, all_facts, name));
+        let new = services.filter(|name| !context.state.has_service(name));
         added.extend(new.map(|name| (name.clone(), cluster_target.clone())));
     }
 
@@ -345,8 +191,8 @@ pub(crate) fn states_to_keep(
             }
         }
 
-        let mut earlier = read_previous_state(&paths, facts).unwrap_or_default();
-        let had_state = facts.files.contains_key(&paths.previous_state_file());
+        let mut earlier = PreviousHostState::read(&paths, facts).unwrap_or_default();
+        let had_state = PreviousHostState::text_on(&paths, facts).is_some();
         earlier.added.clear();
         if now.is_empty() {
             all.extend(had_state.then(|| (name.clone(), earlier)));
@@ -362,48 +208,19 @@ fn hash_target(files: &BTreeMap<&str, &str>, links: &BTreeMap<String, String>) -
     sha256_hex(&format!("{files:?} {links:?}"))[..16].to_owned()
 }
 
-/// Returns the services that the last change added, as far as the hosts agree on it.
-pub(crate) fn added_services(cluster: &Cluster, facts: &Facts) -> BTreeSet<ServiceName> {
-    agreed_additions(cluster, facts).into_keys().collect()
-}
-
-/// Returns the added services that the hosts agree on, each with the hash of the state it led to.
-fn agreed_additions(cluster: &Cluster, facts: &Facts) -> BTreeMap<ServiceName, String> {
-    let electorate = Electorate::of_members(cluster, facts);
-    let states = electorate.voters.iter().map(|(host, own)| {
-        let state = read_previous_state(&HostPaths::new(cluster, host), own);
-        state.unwrap_or_default().added
-    });
-    let claims: Vec<BTreeMap<ServiceName, String>> = states.collect();
-
-    let mut added = BTreeMap::new();
-    for name in claims
-        .iter()
-        .flat_map(BTreeMap::keys)
-        .collect::<BTreeSet<_>>()
-    {
-        if electorate.confirms(claims.iter().map(|claim| claim.contains_key(name))) {
-            let targets = claims.iter().filter_map(|claim| claim.get(name));
-            let target = electorate.decide(targets).agreed();
-            added.insert(name.clone(), target.cloned().unwrap_or_default());
-        }
-    }
-    added
-}
-
 /// Returns the cluster to which a rollback returns: without the services that the last change
 /// added, and without those that were never deployed.
 ///
 /// # Errors
 /// When a remaining service depends on an omitted one, so that its files can't be rendered.
 pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Problem> {
-    let added = added_services(input.cluster, input.facts);
     let mut cluster = input.cluster.clone();
 
     // Services are in dependency order, so the reverse order visits dependents first.
     let mut needed_by: BTreeMap<&ServiceName, &ServiceName> = BTreeMap::new();
     for (name, service) in input.cluster.services.iter().rev() {
-        let is_new = added.contains(name) || !is_deployed(input.cluster, input.facts, name);
+        let is_new =
+            input.state.added_services.contains_key(name) || !input.state.has_service(name);
         match needed_by.get(name) {
             None if is_new => {
                 cluster.services.shift_remove(name);
@@ -433,7 +250,7 @@ pub(crate) fn restore_previous_state(context: &RenderContext<'_>, desired: &mut 
         };
         let host = &context.cluster.hosts[&instance.member.id.host];
         let paths = HostPaths::new(context.cluster, host);
-        let previous = read_previous_state(&paths, facts).unwrap_or_default();
+        let previous = PreviousHostState::read(&paths, facts).unwrap_or_default();
 
         let restored = restored_extra_files(context.catalog, &paths, instance, &previous.files);
         instance.files.extend(restored);
@@ -579,7 +396,7 @@ pub(crate) fn previous_package_tree(
     facts: &HostFacts,
     link: &str,
 ) -> Option<String> {
-    let previous = read_previous_state(paths, facts).unwrap_or_default();
+    let previous = PreviousHostState::read(paths, facts).unwrap_or_default();
     let before = previous.links.get(link).cloned();
     let there = |home: &String| {
         let name = home.rsplit('/').next().unwrap_or_default();
@@ -622,6 +439,8 @@ fn package_links(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn previous(target: &str, file: &str) -> PreviousHostState {
@@ -637,14 +456,17 @@ mod tests {
 
     #[test]
     fn previous_state_round_trips() {
-        let state = previous("t", "a=1\n\nlink b c\n");
-        assert_eq!(PreviousHostState::parse(&state.to_text()), state);
+        let state = previous("a", "a=1\n\nlink b c\n");
+        assert_eq!(
+            PreviousHostState::parse(&state.to_text()),
+            Some(state.clone())
+        );
         assert!(state.needs_package("/store/a-1-x") && !state.needs_package("/store/b"));
         let text = state.to_text().replace("/etc", "/a b/etc");
         let text = text
             .replace("/opt", "/a b/opt")
             .replace("/store", "/a b/store");
-        let blanks = PreviousHostState::parse(&text);
+        let blanks = PreviousHostState::parse(&text).unwrap();
         assert_eq!(blanks.to_text(), text);
         assert!(
             blanks.files.contains_key("/a b/etc/a") && blanks.needs_package("/a b/store/a-1-x")
@@ -653,8 +475,8 @@ mod tests {
 
     #[test]
     fn resumed_change_keeps_state_saved_by_first_run() {
-        let first = previous("t", "a=1\n");
-        assert_eq!(previous("t", "a=2\n").merge_if_same_change(&first), first);
+        let first = previous("a", "a=1\n");
+        assert_eq!(previous("a", "a=2\n").merge_if_same_change(&first), first);
         let next = previous("u", "a=2\n");
         assert_eq!(next.clone().merge_if_same_change(&first), next);
     }
@@ -662,8 +484,11 @@ mod tests {
     #[test]
     fn a_file_keeps_its_line_endings() {
         for text in ["", "\n", "a", "a\n\nb", "a\r\nb\r\n", "no-final-newline\n"] {
-            let state = previous("t", text);
-            assert_eq!(PreviousHostState::parse(&state.to_text()), state);
+            let state = previous("a", text);
+            assert_eq!(
+                PreviousHostState::parse(&state.to_text()),
+                Some(state.clone())
+            );
         }
     }
 }

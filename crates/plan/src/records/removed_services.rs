@@ -21,12 +21,11 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::security::SecurityPhase;
 
-use crate::desired::initialized_data::InitializedData;
-use crate::hosts::current_instances::{agreed_record, recorded_placement, valid_records};
-use crate::hosts::majority::{Electorate, Verdict};
 use crate::hosts::paths::HostPaths;
 use crate::input::PlanInput;
 use crate::placement::place_instances;
+use crate::state::reconciliation::{copy_service_entries, shared_footprint, unlisted_names};
+use crate::state::shared::current_placement;
 
 use super::footprints::is_recorded_app;
 
@@ -42,6 +41,8 @@ pub(crate) struct RemovedService {
     pub(crate) has_data: bool,
     /// Whether the user asked for the deletion of the service's data.
     pub(crate) deletes_data: bool,
+    /// Whether the service is an app.
+    pub(crate) is_app: bool,
     /// Whether the hosts agree that the cluster has the service or its kept data.
     is_agreed: bool,
     /// Whether the hosts agree that the service is still installed.
@@ -110,10 +111,7 @@ impl RemovedService {
             // The parent is in the facts only if both directories were requested, so it proves that
             // the data directory was checked.
             let facts = &facts[host];
-            facts
-                .record
-                .iter()
-                .any(|record| is_recorded_app(record, &self.name))
+            self.is_app
                 && facts.dirs.contains_key(parent_of(folder))
                 && (facts.empty.contains(*folder) || !facts.has_path(folder))
         });
@@ -154,21 +152,15 @@ impl RemovedService {
 
 /// Returns the services that have left the inventory, dependents before their dependencies.
 pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService> {
-    let PlanInput { cluster, facts, .. } = input;
-    let mut records = valid_records(cluster, facts);
-    if records.all(|record| unlisted_names(cluster, record).is_empty()) {
-        return Vec::new();
-    }
-
-    let electorate = Electorate::of_members(cluster, facts);
-    let confirms = |claim: &dyn Fn(&HostRecord) -> bool| {
-        electorate.poll(|_, own| own.record.as_ref().map(claim)) == Verdict::Agreed(true)
-    };
+    let PlanInput {
+        cluster,
+        facts,
+        state,
+        ..
+    } = input;
     let mut found: BTreeMap<ServiceName, RemovedService> = BTreeMap::new();
     for host in cluster.hosts.values() {
-        let record = facts
-            .get(&host.name)
-            .and_then(|facts| facts.record.as_ref());
+        let record = state.records.get(&host.name);
         let Some(record) = record.filter(|_| !cluster.replaced.contains_key(&host.name)) else {
             continue;
         };
@@ -180,18 +172,20 @@ pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
                 footprints: BTreeMap::new(),
                 instances: BTreeSet::new(),
                 has_data: false,
-                is_agreed: confirms(&|record| record.versions.contains_key(name.as_str())),
-                is_widely_installed: confirms(&|record| record.has_deployed(name.as_str())),
+                is_app: false,
+                is_agreed: state.removed_services.contains_key(&name),
+                is_widely_installed: state.removed_services.get(&name) == Some(&true),
             });
+            service.is_app |= is_recorded_app(record, &name);
             service.footprints.insert(host.name.clone(), footprint);
-            let instances = recorded_placement(cluster, record).into_keys();
+            let instances = current_placement(cluster, &record.placement).into_keys();
             service
                 .instances
                 .extend(instances.filter(|id| id.service == name));
         }
     }
 
-    let initialized_data = InitializedData::from_hosts(cluster, facts);
+    let initialized_data = &state.data_folders;
     // Stores come first here, since data in a store exist only as long as the store has any.
     let mut sorted: Vec<RemovedService> = Vec::new();
     while let Some(name) = first_without_needs(&found) {
@@ -236,46 +230,20 @@ fn first_without_needs(services: &BTreeMap<ServiceName, RemovedService>) -> Opti
         .map(|service| service.name.clone())
 }
 
-fn unlisted_names(cluster: &Cluster, record: &HostRecord) -> BTreeSet<ServiceName> {
-    // The footprint is all that is left of a service whose addition was outvoted.
-    let names = record.versions.keys().filter_map(|name| name.parse().ok());
-    let names = names.chain(record.services.keys().cloned());
-    names
-        .filter(|name: &ServiceName| !cluster.services.contains_key(name))
-        .collect()
-}
-
-/// Whether the cluster has a service, and not only its kept data.
-pub(crate) fn is_deployed(cluster: &Cluster, facts: &Facts, name: &ServiceName) -> bool {
-    agreed_record(cluster, facts).is_some_and(|record| record.has_deployed(name.as_str()))
-}
-
-/// Whether a key of a record, such as `db.mode` or `db.node@a port`, belongs to a service.
+/// Whether the key of a secret or of a role, such as `db.node`, belongs to a service.
 pub(crate) fn is_key_of(key: &str, service: &ServiceName) -> bool {
     key.split_once('.')
         .is_some_and(|(name, _)| name == service.as_str())
 }
 
-/// Returns the footprint of a removed service for a host that has nothing of the service.
-pub(crate) fn shared_footprint(footprint: &ServiceFootprint) -> ServiceFootprint {
-    ServiceFootprint {
-        is_removed: true,
-        needs: footprint.needs.clone(),
-        roles: footprint.roles.clone(),
-        external: footprint.external.clone(),
-        ..ServiceFootprint::default()
-    }
-}
-
-/// Copies the entries of a removed service from the `old` record into a host's `new` record. A new
-/// host gets them too, since it votes from then on.
-pub(crate) fn carry_over(
-    service: &RemovedService,
-    cluster: &Cluster,
-    old: &HostRecord,
-    new: &mut HostRecord,
-) {
-    let name = &service.name;
+/// Copies the entries of a removed service into a host's `new` record. A new host gets them too,
+/// since it votes from then on.
+pub(crate) fn carry_over(input: PlanInput<'_>, service: &RemovedService, new: &mut HostRecord) {
+    let (cluster, name) = (input.cluster, &service.name);
+    let own = input.state.records.get(&new.host).cloned();
+    let Some(old) = &own.or_else(|| Some(input.shared()?.to_record(cluster, &new.host))) else {
+        return;
+    };
     let shared = || old.services.get(name).filter(|_| service.is_agreed);
     let own = service.footprints.get(&new.host).cloned();
     let Some(footprint) = own.or_else(|| shared().map(shared_footprint)) else {
@@ -285,23 +253,10 @@ pub(crate) fn carry_over(
     new.services.insert(name.clone(), footprint);
 
     // Instances on hosts that have left the cluster are dropped.
-    let mut instances = recorded_placement(cluster, old);
+    let mut instances = current_placement(cluster, &old.placement);
     instances.retain(|id, _| &id.service == name && cluster.is_listed(&id.host));
     Arc::make_mut(&mut new.placement).extend(instances);
     copy_service_entries(name, old, new);
-}
-
-/// Copies the versions and the fixed values of a service from one record into another.
-pub(crate) fn copy_service_entries(name: &ServiceName, old: &HostRecord, new: &mut HostRecord) {
-    let fixed = old.fixed.iter().filter(|(key, _)| is_key_of(key, name));
-    Arc::make_mut(&mut new.fixed).extend(fixed.map(|(key, value)| (key.clone(), value.clone())));
-    for (from, to) in [
-        (&old.versions, &mut new.versions),
-        (&old.finalized, &mut new.finalized),
-    ] {
-        let version = from.get(name.as_str());
-        to.extend(version.map(|version| (name.to_string(), version.clone())));
-    }
 }
 
 /// Updates a record for the end of a service's removal: only the entries that kept data need
@@ -329,7 +284,7 @@ pub(crate) fn complete_removal(service: &RemovedService, record: &mut HostRecord
     record.versions.remove(name.as_str());
     record.finalized.remove(name.as_str());
     record.numbers.retain(|key, _| !is_key_of(key, name));
-    Arc::make_mut(&mut record.fixed).retain(|key, _| !is_key_of(key, name));
+    Arc::make_mut(&mut record.fixed).retain(|key, _| key.service() != name);
 }
 
 fn parent_of(path: &str) -> &str {
@@ -353,9 +308,7 @@ pub(crate) fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName,
             request
                 .units
                 .insert(HostPaths::new(input.cluster, host).unit_name(id));
-            if valid_records(input.cluster, input.facts)
-                .any(|record| is_recorded_app(record, &service.name))
-            {
+            if service.is_app {
                 for folder in service.own_data_folders(&id.host, input.facts) {
                     request
                         .paths
@@ -431,9 +384,7 @@ fn locked_state_refusal(input: PlanInput<'_>, service: &RemovedService) -> Optio
 
 /// Whether a service of the inventory loses an instance, or may have had one on a host that leaves.
 fn leaves_a_host(input: PlanInput<'_>, name: &ServiceName) -> bool {
-    let record = input.agreed_record();
-    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
-    let placement = place_instances(input.cluster, input.catalog, record, &initialized_data);
+    let placement = place_instances(input.cluster, input.catalog, input.state);
     input.cluster.services.contains_key(name)
         && (placement.leaving.iter().any(|(id, _)| &id.service == name)
             || input.cluster.leaving_hosts().next().is_some())
@@ -460,7 +411,7 @@ fn nothing_to_delete(cluster: &Cluster, name: &ServiceName, removed: &[RemovedSe
 /// leaving host that has kept data.
 fn host_refusals(input: PlanInput<'_>, service: &RemovedService) -> Vec<Problem> {
     let name = &service.name;
-    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+    let initialized_data = &input.state.data_folders;
     let mut problems = Vec::new();
     for (host, spec) in &input.cluster.hosts {
         if spec.leaving && service.keeps_data() && !service.data_on(host, input.facts).is_empty() {
@@ -539,11 +490,7 @@ pub(crate) fn needed_service_refusal(
 /// Returns the services of the inventory of which hosts have only the kept data.
 pub(crate) fn returning_services<'a>(input: PlanInput<'a>) -> Vec<&'a ServiceName> {
     let mut names: Vec<&ServiceName> = input.cluster.services.keys().collect();
-    names.retain(|name| {
-        let record = input.agreed_record();
-        record.is_some_and(|record| record.versions.contains_key(name.as_str()))
-            && !is_deployed(input.cluster, input.facts, name)
-    });
+    names.retain(|name| input.state.version_of(name).is_some() && !input.state.has_service(name));
     names
 }
 

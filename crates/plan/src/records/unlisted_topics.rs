@@ -51,10 +51,7 @@ pub(crate) fn topics_to_record(input: PlanInput<'_>) -> BTreeSet<String> {
 /// Whether the plan changes a topic, or adds a service with topics of its own. An interrupted run
 /// may have created those before it wrote any record.
 fn has_new_topics(input: PlanInput<'_>) -> bool {
-    let is_recorded = |name: &ServiceName| {
-        let record = input.agreed_record();
-        record.is_some_and(|record| record.versions.contains_key(name.as_str()))
-    };
+    let is_recorded = |name: &ServiceName| input.state.version_of(name).is_some();
     let folders = input.catalog.folders_of(input.cluster.services.keys());
     let mut folders = folders.into_iter();
     let mut changes = input.resources.iter();
@@ -64,8 +61,7 @@ fn has_new_topics(input: PlanInput<'_>) -> bool {
 }
 
 /// Returns the topics that the inventory had when they were last deployed.
-#[must_use]
-pub fn recorded_topics(input: PlanInput<'_>) -> BTreeSet<String> {
-    let record = input.agreed_record();
+fn recorded_topics(input: PlanInput<'_>) -> BTreeSet<String> {
+    let record = input.shared();
     record.map_or_else(BTreeSet::new, |record| record.topics.clone())
 }

@@ -17,7 +17,6 @@ use sdtd_model::security::{CertificateSpec, TUNNEL_NAME};
 use sdtd_plan_model::InstanceView;
 
 use crate::desired::{CertificatePaths, DesiredCertificate, DesiredFile, sdtd_file};
-use crate::hosts::current_instances::agreed_record;
 use crate::hosts::paths::HostPaths;
 
 use super::context::RenderContext;
@@ -90,7 +89,7 @@ impl RenderContext<'_> {
 
         // The recorded addresses stay: a rollback restores files that use them, but does not restore
         // the certificate. Other installed names do not, since the host could list any.
-        let record = agreed_record(self.cluster, self.facts);
+        let record = self.state.shared.as_ref();
         if let Some(access) = record.and_then(|record| record.hosts.get(&member.id.host))
             && let Some(installed) = &installed
         {
@@ -107,7 +106,7 @@ impl RenderContext<'_> {
             subject: member.id.service.to_string(),
             names,
             issuer: security.state.issuer_id().to_owned(),
-            issued_at: security.now,
+            issued_at: self.now,
             life: security.certificate_life,
         };
         let spec = installed

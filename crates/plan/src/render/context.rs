@@ -14,10 +14,12 @@ use sdtd_model::security::SecurityPhase;
 use sdtd_plan_model::{InstanceView, RoleRef};
 
 use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
 use crate::packages::extra_files::ExtraFiles;
 use crate::parallel::parallel_map;
 use crate::placement::Placement;
 use crate::placement::heaps::{HeapInput, HeapSize, HeapSizes};
+use crate::state::ClusterState;
 
 use super::cache::RenderCache;
 
@@ -29,6 +31,10 @@ pub struct RenderContext<'a> {
     pub catalog: &'a Catalog,
     /// The facts of the reachable hosts.
     pub facts: &'a BTreeMap<HostName, HostFacts>,
+    /// What those hosts agree on.
+    pub state: &'a ClusterState,
+    /// The Unix time at which new certificates are issued.
+    pub now: u64,
     /// Where all instances run.
     pub placement: &'a Placement,
     /// The folder of the package from which each host runs each service.
@@ -77,16 +83,13 @@ impl<'a> ServiceContext<'a> {
 impl<'a> RenderContext<'a> {
     /// Creates a context without packages, upgrades or reduced heaps. It is enough to compute the
     /// addresses and paths of instances, but not the contents of their files.
-    pub(crate) fn without_packages(
-        cluster: &'a Cluster,
-        catalog: &'a Catalog,
-        facts: &'a BTreeMap<HostName, HostFacts>,
-        placement: &'a Placement,
-    ) -> Self {
+    pub(crate) fn without_packages(input: PlanInput<'a>, placement: &'a Placement) -> Self {
         Self {
-            cluster,
-            catalog,
-            facts,
+            cluster: input.cluster,
+            catalog: input.catalog,
+            facts: input.facts,
+            state: input.state,
+            now: input.now,
             placement,
             homes: BTreeMap::new(),
             unfinalized: BTreeMap::new(),

@@ -15,10 +15,12 @@ use sdtd_plan_model::{FolderClaim, InstanceView, RoleRef};
 
 use crate::desired::config_fingerprint::config_fingerprint;
 use crate::desired::empty_data_guard::EmptyDataGuard;
+use crate::desired::initialized_data::InitializedData;
 use crate::desired::{
     DesiredFile, DesiredFolder, DesiredInitStep, DesiredInstance, init_marker_path, sdtd_file,
 };
 use crate::hosts::paths::{ENVIRONMENT_FILE, HostPaths};
+use crate::state::files::StateFile;
 
 use super::command_line::{ProcessAdditions, SECRET_OPTIONS_FILE};
 use super::context::{RenderContext, ServiceContext};
@@ -294,7 +296,7 @@ impl RenderContext<'_> {
 
         let guards: Vec<String> = guards
             .iter()
-            .map(|g| g.shell_command(&paths.initialized_data_file()))
+            .map(|g| g.shell_command(&InitializedData::path(&paths)))
             .collect();
         let mut writable = data.to_vec();
         writable.push(paths.log_folder(service_context.host_folder_name()));

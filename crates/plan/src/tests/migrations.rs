@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use sdtd_catalog::Catalog;
-use sdtd_facts::{HostFacts, HostRecord, RECORD_FORMAT};
+use sdtd_facts::{FixedKey, HostFacts, HostRecord};
 use sdtd_inventory::{Cluster, load_inventory};
 use sdtd_model::id::CpuArchitecture;
 
@@ -56,53 +56,21 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
         .unwrap()
         .cluster;
     let mut facts = HostFacts::bare("a", CpuArchitecture::X86_64, 1024);
-    let keys = ["left.mode", "right.mode"].map(str::to_owned);
-    facts.record = Some(HostRecord {
-        is_relocating: false,
-        missed_relocation: [].into(),
-        release: String::new(),
-        security: sdtd_model::security::SecurityRecord::default(),
-        format: RECORD_FORMAT,
-        finalized: BTreeMap::new(),
-        cluster: "c".to_owned(),
-        host: "a".parse().unwrap(),
-        placement: Arc::default(),
-        numbers: BTreeMap::new(),
-        versions: BTreeMap::new(),
+    let keys = ["left", "right"].map(|name| FixedKey::setting(&name.parse().unwrap(), "mode"));
+    let record = HostRecord {
         fixed: Arc::new(keys.into_iter().zip(recorded.map(str::to_owned)).collect()),
-        services: BTreeMap::new(),
-        owns: [].into(),
-        data: [].into(),
-        units: [].into(),
-        ports: [].into(),
-        prefix: None,
-        hosts: Arc::default(),
-        replaced: BTreeMap::new(),
-        renamed: BTreeMap::new(),
-        topics: std::collections::BTreeSet::new(),
-    });
+        ..HostRecord::empty("c", &"a".parse().unwrap())
+    };
+    facts.record = Some(record.into());
     let facts = BTreeMap::from([("a".parse().unwrap(), facts)]);
     let options = PlanOptions {
         migrations_to_finalize: finalized.iter().map(|name| name.parse().unwrap()).collect(),
         ..PlanOptions::default()
     };
-    let (packages, moves, live) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-    let jobs = BTreeMap::new();
-    let connectors = BTreeMap::new();
+    let state = crate::agree(&cluster, &catalog, &facts);
     let parts = migration_phases(PlanInput {
-        cluster: &cluster,
-        catalog: &catalog,
-        facts: &facts,
-        packages: &packages,
-        resources: &[],
-        jobs: &jobs,
-        connectors: &connectors,
-        moves: &moves,
         options: &options,
-        seed: "",
-        transition: None,
-        live: &live,
-        heaps: None,
+        ..PlanInput::new(&cluster, &catalog, &facts, &state)
     });
     let values = |cluster: &Cluster| {
         let value = |name: &str| {

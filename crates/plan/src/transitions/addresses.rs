@@ -5,6 +5,7 @@
 //! voters first, and then the member restarts with it. Other members, and a majority of voters,
 //! get new addresses while the cluster is stopped (`relocation.rs`).
 
+use sdtd_facts::FixedKey;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -28,20 +29,20 @@ pub struct ChangedAddress {
 
 impl ChangedAddress {
     /// Creates the change from a fixed value's old and new text; `None` unless its key names a
-    /// stored address. Such a key is `INSTANCE PORT-NAME`, with a port from the role's
-    /// `stored_addresses`.
+    /// port from the role's `stored_addresses`.
     pub(crate) fn from_fixed_value(
         input: PlanInput<'_>,
-        key: &str,
+        key: &FixedKey,
         old: &str,
         new: &str,
     ) -> Option<Self> {
-        let (id, port) = key.split_once(' ')?;
-        let member: InstanceId = id.parse().ok()?;
+        let FixedKey::Address(member, port) = key else {
+            return None;
+        };
         let role = input.catalog.role_spec(&member.service, &member.role)?;
         let is_port = role.stored_addresses.iter().any(|name| name == port);
         is_port.then(|| Self {
-            member,
+            member: member.clone(),
             old: old.to_owned(),
             new: new.to_owned(),
         })

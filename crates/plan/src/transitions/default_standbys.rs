@@ -2,16 +2,14 @@
 //! clusters, so a service that was deployed without a standby stays as it is.
 
 use sdtd_catalog::{Catalog, ServiceDescriptor};
-use sdtd_facts::Facts;
+use sdtd_facts::FixedKey;
 use sdtd_inventory::{Cluster, RolePlacement, Service};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::RoleName;
 
-use crate::hosts::majority::Electorate;
 use crate::input::PlanInput;
-
-use super::generated_values::setting_key;
+use crate::state::ClusterState;
 
 /// A role with a default standby.
 struct StandbyRole<'a> {
@@ -56,16 +54,21 @@ impl<'a> StandbyRole<'a> {
 }
 
 /// Takes the default standby from each service that the records have without one.
-pub(crate) fn keep_single_instances(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) {
+pub(crate) fn keep_single_instances(
+    cluster: &mut Cluster,
+    catalog: &Catalog,
+    state: &ClusterState,
+) {
     for index in 0..cluster.services.len() {
         for role in cluster.services[index].default_standbys.clone().into_keys() {
             let Some(standby) = StandbyRole::find(catalog, &cluster.services[index], &role) else {
                 continue;
             };
-            let key = setting_key(&cluster.services[index].name, standby.setting);
-            let verdict = Electorate::of_members(cluster, facts)
-                .poll(|_, own| Some(own.record.as_ref()?.fixed.get(&key)? == "false"));
-            if verdict.uncontested() == Some(true) {
+            let key = FixedKey::setting(&cluster.services[index].name, standby.setting);
+            if state
+                .fixed_value(&key)
+                .is_some_and(|value| value == "false")
+            {
                 let service = &mut cluster.services[index];
                 standby.drop_standby(service, &role);
                 service.default_standbys.remove(&role);

@@ -5,26 +5,16 @@ use std::collections::BTreeMap;
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::FinalizationSpec;
 use sdtd_catalog::release_line::is_same_line;
-use sdtd_facts::HostRecord;
 use sdtd_inventory::Service;
 use sdtd_model::id::ServiceName;
 
 use crate::input::PlanInput;
 
-/// The running and the last finalized version of a service, according to a host's record.
+/// The running and the last finalized version of a service, according to the records.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RecordedVersions<'a> {
     pub(crate) runs: &'a str,
     pub(crate) finalized: &'a str,
-}
-
-impl<'a> RecordedVersions<'a> {
-    /// Reads the versions of a service from a record; `None` if it has none.
-    fn from_record(record: &'a HostRecord, service: &ServiceName) -> Option<Self> {
-        let runs = record.versions.get(service.as_str())?;
-        let finalized = record.finalized.get(service.as_str()).unwrap_or(runs);
-        Some(Self { runs, finalized })
-    }
 }
 
 /// Returns the running and the finalized version of a service; `None` if it is not recorded.
@@ -32,7 +22,13 @@ pub(crate) fn recorded_versions<'a>(
     input: PlanInput<'a>,
     service: &ServiceName,
 ) -> Option<RecordedVersions<'a>> {
-    RecordedVersions::from_record(input.agreed_record()?, service)
+    let runs = input.state.version_of(service)?;
+    let finalized = input
+        .shared()?
+        .finalized
+        .get(service.as_str())
+        .unwrap_or(runs);
+    Some(RecordedVersions { runs, finalized })
 }
 
 /// Returns the descriptor's rules for finalizing a service's upgrades; `None` if none apply with

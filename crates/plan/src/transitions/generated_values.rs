@@ -1,18 +1,15 @@
 //! Values that are generated at the first deploy, recorded on all hosts, and never changed
 //! afterwards.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value as Json;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
-use sdtd_facts::HostFacts;
+use sdtd_facts::{FixedKey, FixedValues};
 use sdtd_inventory::{Cluster, Service};
 use sdtd_model::digest::uuid_from_text;
-use sdtd_model::id::{HostName, ServiceName};
 
-use crate::hosts::current_instances::agreed_record;
+use crate::input::PlanInput;
 
 use super::secret_settings::{secret_entries, secret_settings};
 
@@ -22,20 +19,21 @@ use super::secret_settings::{secret_entries, secret_settings};
 /// derived from `seed`, which is unique to the cluster. `secret_settings.rs` has the rules for
 /// secrets.
 #[must_use]
-pub(crate) fn with_generated_values(
-    cluster: &Cluster,
-    catalog: &Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
-    seed: &str,
-) -> Cluster {
+pub(crate) fn with_generated_values(input: PlanInput<'_>) -> Cluster {
+    let PlanInput {
+        cluster,
+        catalog,
+        state,
+        seed,
+        ..
+    } = input;
     let mut completed = cluster.clone();
     for secret in secret_settings(cluster, catalog) {
-        let value = secret.effective_value(cluster, facts, seed);
+        let value = secret.effective_value(state, seed);
         let settings = &mut completed.services[secret.service].settings;
         settings.insert(secret.name, Json::from(value));
     }
 
-    let record = agreed_record(cluster, facts);
     for (name, service) in &mut completed.services {
         let generated =
             applicable_settings(catalog, service).filter(|(_, s)| s.kind == SettingKind::Uuid);
@@ -43,9 +41,9 @@ pub(crate) fn with_generated_values(
             .map(|(setting_name, _)| setting_name.clone())
             .collect();
         for setting_name in keys {
-            let key = setting_key(name, &setting_name);
+            let key = FixedKey::setting(name, &setting_name);
             let value = service.settings.entry(setting_name).or_default();
-            match record.and_then(|record| record.fixed.get(&key)) {
+            match state.fixed_value(&key) {
                 Some(recorded) => *value = Json::from(recorded.as_str()),
                 None if value.is_null() => {
                     *value = Json::from(uuid_from_text(&format!("{seed} {key}")))
@@ -57,11 +55,11 @@ pub(crate) fn with_generated_values(
     completed
 }
 
-/// Returns the settings that can't change after the first deploy, by `<service>.<setting>`.
+/// Returns the settings that can't change after the first deploy.
 ///
 /// For a secret there is only an entry that says that it exists.
 #[must_use]
-pub(crate) fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {
+pub(crate) fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> FixedValues {
     let mut fixed = secret_entries(cluster, catalog);
     for (name, service) in &cluster.services {
         for (setting_name, _) in applicable_settings(catalog, service)
@@ -71,7 +69,9 @@ pub(crate) fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<Str
                 .settings
                 .get(setting_name)
                 .filter(|value| !value.is_null());
-            fixed.extend(value.map(|value| (setting_key(name, setting_name), json_to_text(value))));
+            fixed.extend(
+                value.map(|value| (FixedKey::setting(name, setting_name), json_to_text(value))),
+            );
         }
     }
     fixed
@@ -86,11 +86,6 @@ fn applicable_settings<'a>(
     let all = folder.into_iter().flat_map(|f| &f.descriptor.settings);
     let values = service.settings.clone();
     all.filter(move |(_, setting)| setting.when.holds_with(&values))
-}
-
-/// Returns the key of a setting in records: `<service>.<setting>`.
-pub(crate) fn setting_key(service: &ServiceName, setting: &str) -> String {
-    format!("{service}.{setting}")
 }
 
 /// Writes a JSON value as text, without quotes around strings.

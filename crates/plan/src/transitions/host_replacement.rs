@@ -11,35 +11,45 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tracing::debug;
 
+use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::CountRule;
-use sdtd_facts::{Facts, HostAccess, HostFacts};
+use sdtd_facts::RecordClaim;
+use sdtd_facts::{Facts, HostAccess};
 use sdtd_inventory::{Cluster, HostReplacement};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 
-use crate::desired::initialized_data::InitializedData;
-use crate::hosts::current_instances::{agreed_record, current_instance, valid_records};
-use crate::hosts::role_moves;
+use crate::hosts::current_instances::current_instance;
 use crate::input::PlanInput;
 use crate::placement::Placement;
+use crate::state::{ClusterState, agree};
 
 /// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is
 /// back as a new machine. A host counts as new if the inventory lists it again, it responds, and it
 /// has no instance that its replacement runs.
 pub(crate) fn add_recorded_replacements(
     cluster: &mut Cluster,
+    catalog: &Catalog,
     facts: &Facts,
-    recorded: BTreeMap<HostName, HostName>,
+    state: &ClusterState,
 ) {
-    for (host, by) in recorded {
-        let host = &host;
-        let successor = HostReplacement { by, gone: false };
-        let known = cluster.replaced.entry(host.clone());
-        known.or_insert(successor);
+    let Some(shared) = &state.shared else {
+        return;
+    };
+    for (host, by) in &shared.replaced {
+        let successor = HostReplacement {
+            by: by.clone(),
+            gone: false,
+        };
+        cluster.replaced.entry(host.clone()).or_insert(successor);
+    }
 
-        let asked = cluster.is_listed(host).then(|| facts.get(host)).flatten();
-        if asked.is_some_and(|own| !still_has_replaced_instance(cluster, host, own, facts)) {
+    // Only a host that counts as replaced keeps its own list of instances.
+    let state = agree(cluster, catalog, facts);
+    for host in shared.replaced.keys() {
+        let responds = cluster.is_listed(host) && facts.contains_key(host);
+        if responds && !still_has_replaced_instance(cluster, host, &state) {
             debug!(%host, "a replaced host is back as a new machine");
             cluster.replaced.remove(host);
         }
@@ -47,44 +57,32 @@ pub(crate) fn add_recorded_replacements(
 }
 
 /// Whether a replaced host still has an instance that its replacement runs under the same number.
-fn still_has_replaced_instance(
-    cluster: &Cluster,
-    host: &HostName,
-    host_facts: &HostFacts,
-    facts: &Facts,
-) -> bool {
-    let own_instances = host_facts
-        .record
-        .iter()
-        .flat_map(|record| record.placement.iter());
-    let mut own_instances =
-        own_instances.filter(|(id, number)| &id.host == host && number.is_some());
-    own_instances.any(|(id, number)| {
-        let after = current_instance(cluster, id);
-        valid_records(cluster, facts).any(|other| other.placement.get(&after) == Some(number))
+fn still_has_replaced_instance(cluster: &Cluster, host: &HostName, state: &ClusterState) -> bool {
+    let Some((own, shared)) = state.records.get(host).zip(state.shared.as_ref()) else {
+        return false;
+    };
+    own.placement.iter().any(|(id, number)| {
+        let successor = shared.placement.get(&current_instance(cluster, id));
+        &id.host == host && number.is_some() && successor == Some(number)
     })
 }
 
 /// Returns the replaced hosts whose replacement is not complete. A record or a list of data still
 /// names them, or an interrupted run was moving data to their replacement.
-pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostName> {
+pub fn hosts_being_replaced(cluster: &Cluster, state: &ClusterState) -> BTreeSet<HostName> {
     let mut known: BTreeSet<HostName> = BTreeSet::new();
     if cluster.replaced.is_empty() {
         return known;
     }
-    if let Some(record) = agreed_record(cluster, facts) {
+    if let Some(record) = state.shared.as_ref() {
         known.extend(record.placement.keys().map(|id| id.host.clone()));
     }
-    known.extend(
-        InitializedData::listed_instances(cluster, facts)
-            .into_iter()
-            .map(|id| id.host),
-    );
+    known.extend(state.instances_with_data.iter().map(|id| id.host.clone()));
 
-    let begun = role_moves::interrupted_moves(cluster, facts).into_values();
+    let begun = state.moves.values();
     let begun: BTreeSet<HostName> = begun
-        .flat_map(|b| b.instances_to_reinitialize)
-        .map(|id| id.host)
+        .flat_map(|b| &b.instances_to_reinitialize)
+        .map(|id| id.host.clone())
         .collect();
 
     cluster
@@ -98,12 +96,15 @@ pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostNa
 /// Returns the instances on replacement hosts whose predecessors had data, and that have none
 /// themselves yet.
 #[must_use]
-pub(crate) fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
+pub(crate) fn replacements_to_start(
+    cluster: &Cluster,
+    state: &ClusterState,
+) -> BTreeSet<InstanceId> {
     if cluster.replaced.is_empty() {
         return BTreeSet::new();
     }
 
-    let with_data = InitializedData::listed_instances(cluster, facts);
+    let with_data = &state.instances_with_data;
     with_data
         .iter()
         .filter(|id| cluster.services.contains_key(&id.service))
@@ -114,12 +115,17 @@ pub(crate) fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSe
 
 /// Refuses host replacements that are not safe now.
 pub(crate) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
-    let PlanInput { cluster, facts, .. } = input;
+    let PlanInput {
+        cluster,
+        facts,
+        state,
+        ..
+    } = input;
     if cluster.replaced.is_empty() {
         return Vec::new();
     }
-    let mut problems = returned_host_refusals(cluster, facts);
-    let under_way = hosts_being_replaced(cluster, facts);
+    let mut problems = returned_host_refusals(cluster, state);
+    let under_way = hosts_being_replaced(cluster, state);
     if under_way.is_empty() {
         return problems;
     }
@@ -143,11 +149,12 @@ pub(crate) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) 
     }
 
     // Data on a replacement host are foreign, unless an earlier run began to restore them.
-    let begun: BTreeSet<InstanceId> = role_moves::interrupted_moves(cluster, facts)
-        .into_values()
-        .flat_map(|begun| begun.instances_to_reinitialize)
+    let begun: BTreeSet<&InstanceId> = state
+        .moves
+        .values()
+        .flat_map(|begun| &begun.instances_to_reinitialize)
         .collect();
-    for id in replacements_to_start(cluster, facts) {
+    for id in replacements_to_start(cluster, state) {
         if !input.options.instances_to_reinitialize.contains(&id) && !begun.contains(&id) {
             let cause = format!("the data folders of {id} contain data that do not belong to it");
             let help = format!(
@@ -161,13 +168,10 @@ pub(crate) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) 
 }
 
 /// Refuses replaced hosts that are listed again, and still have the instances of their replacement.
-fn returned_host_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
+fn returned_host_refusals(cluster: &Cluster, state: &ClusterState) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (host, next) in &cluster.replaced {
-        if cluster.is_listed(host)
-            && let Some(own_facts) = facts.get(host)
-            && still_has_replaced_instance(cluster, host, own_facts, facts)
-        {
+        if cluster.is_listed(host) && still_has_replaced_instance(cluster, host, state) {
             let cause = format!(
                 "{host} still has the instances that {} has taken over",
                 next.by
@@ -184,7 +188,7 @@ fn returned_host_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
 /// Refuses to replace a host that still runs units: two instances must never have the same number.
 fn alive_host_refusal(cluster: &Cluster, host: &HostName, facts: &Facts) -> Option<Problem> {
     let own_facts = facts.get(host)?;
-    let units = own_facts.record.iter().flat_map(|record| &record.units);
+    let units = own_facts.record.iter().flat_map(RecordClaim::units);
     let runs: Vec<&str> = units
         .filter(|u| own_facts.is_unit_running(u))
         .map(String::as_str)
@@ -205,7 +209,7 @@ fn alive_host_refusal(cluster: &Cluster, host: &HostName, facts: &Facts) -> Opti
 /// Roles without data that run on all hosts need no replacement.
 fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let mut problems = BTreeMap::new();
-    if let Some(record) = input.agreed_record() {
+    if let Some(record) = input.shared() {
         for id in record.placement.keys() {
             let after = current_instance(input.cluster, id);
             let role = input.catalog.role_spec(&id.service, &id.role);
@@ -246,7 +250,7 @@ pub(crate) fn replacements_to_record(
     is_stage_end: bool,
 ) -> BTreeMap<HostName, HostName> {
     let cluster = input.cluster;
-    let under_way = hosts_being_replaced(cluster, input.facts);
+    let under_way = hosts_being_replaced(cluster, input.state);
     let mut replacements = BTreeMap::new();
     for (host, next) in &cluster.replaced {
         let stays = match cluster.hosts.get(host) {
@@ -258,9 +262,7 @@ pub(crate) fn replacements_to_record(
         }
 
         replacements.insert(host.clone(), next.by.clone());
-        let reach = input
-            .agreed_record()
-            .and_then(|record| record.hosts.get(host));
+        let reach = input.shared().and_then(|record| record.hosts.get(host));
         if let Some(reach) = reach
             && !hosts.contains_key(host)
         {
@@ -272,9 +274,9 @@ pub(crate) fn replacements_to_record(
 
 /// Refuses to replace a host that no record knows, or that another host has already replaced.
 #[must_use]
-pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem> {
+pub fn unknown_host_refusal(cluster: &Cluster, state: &ClusterState) -> Option<Problem> {
     for (host, next) in &cluster.replaced {
-        let record = agreed_record(cluster, facts);
+        let record = state.shared.as_ref();
         let recorded = record.and_then(|record| record.replaced.get(host));
         if let Some(by) = recorded.filter(|by| **by != next.by) {
             let cause = format!("{by} has already replaced {host}");
@@ -293,9 +295,7 @@ pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem>
         let is_recorded = record.is_some_and(|record| {
             record.replaced.contains_key(host) || record.placement.keys().any(|id| &id.host == host)
         });
-        let has_data = InitializedData::listed_instances(cluster, facts)
-            .iter()
-            .any(|id| &id.host == host);
+        let has_data = state.instances_with_data.iter().any(|id| &id.host == host);
         if !is_recorded && !has_data {
             let cause = format!("the cluster has no recorded instances on {host}");
             let help = "remove it from `hosts:`, add the other host there, and run `sdtd deploy`";
@@ -372,7 +372,7 @@ mod tests {
 
     #[test]
     fn replacing_unrecorded_host_is_refused() {
-        let none = Facts::new();
+        let none = ClusterState::default();
         assert!(unknown_host_refusal(&cluster(&[]), &none).is_none());
         let why = unknown_host_refusal(&cluster(&[("a", "b")]), &none).expect("nothing is known");
         assert!(why.cause.contains("no recorded instances on a"), "{why:?}");

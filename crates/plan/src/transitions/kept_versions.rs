@@ -11,22 +11,26 @@ use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::release_line::{is_older_version, is_same_line};
-use sdtd_facts::Facts;
 use sdtd_inventory::{Cluster, SecuritySwitch, VersionChoice};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::ServiceName;
 
-use crate::hosts::majority::{Electorate, Verdict};
 use crate::input::PlanInput;
+use crate::state::ClusterState;
 
 /// Gives each service the version in the hosts' records, as far as the inventory leaves that open.
 /// If a version changes, the facts may lack the files of that version.
-pub(crate) fn keep_recorded_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) {
+pub(crate) fn keep_recorded_versions(
+    cluster: &mut Cluster,
+    catalog: &Catalog,
+    state: &ClusterState,
+) {
     let mut versions = BTreeMap::new();
     for (name, folder) in catalog.folders_of(cluster.services.keys()) {
         let service = &cluster.services[name];
-        let kept = agreed_version(cluster, facts, name)
+        let kept = state
+            .undisputed_versions
+            .get(name.as_str())
             .filter(|_| !folder.descriptor.is_own_program())
             .filter(|recorded| folder.descriptor.version_spec(recorded).is_some())
             .filter(|recorded| match service.version_choice {
@@ -61,30 +65,10 @@ pub(crate) fn keep_recorded_versions(cluster: &mut Cluster, catalog: &Catalog, f
     }
 }
 
-/// Returns the version of a service that the records agree on, or the only one that they have.
-///
-/// Versions are chosen before the hosts vote on whole records, since they decide which facts are
-/// needed.
-pub(crate) fn agreed_version<'a>(
-    cluster: &'a Cluster,
-    facts: &'a Facts,
-    service: &ServiceName,
-) -> Option<&'a str> {
-    let verdict = Electorate::of_members(cluster, facts).poll(|_, own| {
-        let record = own.record.as_ref()?;
-        Some(record.versions.get(service.as_str()))
-    });
-    let version = match verdict {
-        Verdict::Agreed(version) => version,
-        Verdict::Open(all) => Verdict::Open(all.into_iter().flatten().collect()).uncontested(),
-    };
-    version.map(String::as_str)
-}
-
 /// Refuses a kept version that is too old for security, or for a service that depends on it.
 /// Validation of the inventory has checked only the default versions.
 pub(crate) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
-    if input.agreed_record().is_none() {
+    if input.shared().is_none() {
         return Vec::new();
     }
 

@@ -7,25 +7,23 @@
 //!    recorded value.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{SettingConflict, SettingKind, SettingMigration, SettingSpec};
-use sdtd_facts::{HostFacts, HostRecord};
+use sdtd_facts::FixedKey;
 use sdtd_inventory::{Cluster, RolePlacement, Service, sort_by_dependency};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, RoleName, ServiceName};
 
 use crate::desired::damage::are_all_records_damaged;
-use crate::desired::initialized_data::InitializedData;
-use crate::hosts::current_instances::agreed_record;
 use crate::input::{PlanInput, SettingTransition};
 use crate::placement::Placement;
-
-use super::generated_values::setting_key;
+use crate::state::ClusterState;
+use crate::state::shared::SharedState;
 
 /// A phase of a plan. Without a migration there is a single one, or one for each security step.
 pub struct MigrationPhase<'a> {
@@ -48,21 +46,13 @@ struct SettingInMigration<'a> {
     goal: &'a str,
 }
 
-/// Returns the key under which records keep the previous value of a setting during a phase.
-#[must_use]
-pub(crate) fn earlier_value_key(key: &str) -> String {
-    format!("{key} from")
-}
-
 /// Returns a setting's recorded value, and its previous one during a phase; `None` without records.
 fn recorded_migration_state(
-    cluster: &Cluster,
-    facts: &BTreeMap<HostName, HostFacts>,
-    key: &str,
+    state: &ClusterState,
+    key: &FixedKey,
 ) -> Option<(String, Option<String>)> {
-    let fixed = &agreed_record(cluster, facts)?.fixed;
-    let from = fixed.get(&earlier_value_key(key)).cloned();
-    Some((fixed.get(key)?.clone(), from))
+    let from = state.fixed_value(&key.earlier()?).cloned();
+    Some((state.fixed_value(key)?.clone(), from))
 }
 
 /// Returns the migrations of a service's descriptor, each with the name of its setting.
@@ -88,14 +78,14 @@ fn desired_value<'a>(service: &'a Service, setting: &str) -> &'a str {
 fn settings_in_migration<'a>(
     cluster: &'a Cluster,
     catalog: &'a Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
+    state: &ClusterState,
     migrations_to_finalize: &BTreeSet<ServiceName>,
 ) -> Vec<SettingInMigration<'a>> {
     let mut all = Vec::new();
     for (name, service) in &cluster.services {
         for (setting_name, migration) in migratable_settings(catalog, service) {
             let Some((at, from)) =
-                recorded_migration_state(cluster, facts, &setting_key(name, setting_name))
+                recorded_migration_state(state, &FixedKey::setting(name, setting_name))
             else {
                 continue;
             };
@@ -177,7 +167,7 @@ impl SettingInMigration<'_> {
 
 fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
     let to_finalize = &input.options.migrations_to_finalize;
-    let mut all = settings_in_migration(input.cluster, input.catalog, input.facts, to_finalize);
+    let mut all = settings_in_migration(input.cluster, input.catalog, input.state, to_finalize);
 
     // Further phases need all members, so a repair comes first. The plan of a repair only completes
     // the current phase.
@@ -194,7 +184,7 @@ fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
 /// Returns the phases of a plan in order: one for each new value of a setting, else a single one.
 #[must_use]
 pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> {
-    let PlanInput { catalog, facts, .. } = input;
+    let PlanInput { catalog, state, .. } = input;
     let all = settings_of_plan(input);
 
     let mut now = Cow::Borrowed(input.cluster);
@@ -202,7 +192,7 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
         now = Cow::Owned(cluster_with_value(
             &now,
             catalog,
-            facts,
+            state,
             migrating,
             &migrating.at,
         ));
@@ -214,7 +204,7 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
         for (from, value) in migrating.remaining_transitions() {
             let transition = from.map(|from| SettingTransition {
                 service: migrating.service.name.clone(),
-                key: setting_key(&migrating.service.name, migrating.setting),
+                key: FixedKey::setting(&migrating.service.name, migrating.setting),
                 // Undoing a migration has no gates.
                 gate: if migration.position_of(&from) < migration.position_of(&value) {
                     migration.gate_for(&value).to_vec()
@@ -222,10 +212,10 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
                     Vec::new()
                 },
                 undo: migration.undo.clone(),
-                cluster_before: cluster_with_value(&now, catalog, facts, migrating, &from),
+                cluster_before: cluster_with_value(&now, catalog, state, migrating, &from),
                 from,
             });
-            now = Cow::Owned(cluster_with_value(&now, catalog, facts, migrating, &value));
+            now = Cow::Owned(cluster_with_value(&now, catalog, state, migrating, &value));
             phases.push(MigrationPhase {
                 cluster: now.clone(),
                 transition,
@@ -248,13 +238,13 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
 pub(crate) fn clusters_to_ask_about(
     cluster: &Cluster,
     catalog: &Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
+    state: &ClusterState,
 ) -> Vec<Cluster> {
     let mut all = Vec::new();
-    for migrating in settings_in_migration(cluster, catalog, facts, &BTreeSet::new()) {
+    for migrating in settings_in_migration(cluster, catalog, state, &BTreeSet::new()) {
         let between = migrating.migration.values().map(str::to_owned);
         let cluster_at_value =
-            |value: String| cluster_with_value(cluster, catalog, facts, &migrating, &value);
+            |value: String| cluster_with_value(cluster, catalog, state, &migrating, &value);
         all.extend(between.map(cluster_at_value));
     }
     all
@@ -265,12 +255,12 @@ pub(crate) fn clusters_to_ask_about(
 fn cluster_with_value(
     cluster: &Cluster,
     catalog: &Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
+    state: &ClusterState,
     migrating: &SettingInMigration<'_>,
     value: &str,
 ) -> Cluster {
     let name = &migrating.service.name;
-    let record = agreed_record(cluster, facts);
+    let record = state.shared.as_ref();
     let mut cluster = cluster.clone();
     let Some(folder) = catalog.service_folder(name) else {
         return cluster;
@@ -287,7 +277,7 @@ fn cluster_with_value(
     for (other, setting) in &descriptor.settings {
         let is_new = setting.when.holds_with(&wanted.settings)
             && !setting.when.holds_with(&migrating.service.settings);
-        let known = record.and_then(|record| record.fixed.get(&setting_key(name, other)));
+        let known = state.fixed_value(&FixedKey::setting(name, other));
         if let Some(known) = known
             && is_new
             && setting.fixed
@@ -320,7 +310,7 @@ fn cluster_with_value(
 
 /// Returns the hosts that have a role according to the records.
 fn recorded_hosts_of_role(
-    record: Option<&HostRecord>,
+    record: Option<&SharedState>,
     service: &ServiceName,
     role: &RoleName,
 ) -> Vec<HostName> {
@@ -341,18 +331,20 @@ fn setting_from_text(setting: &SettingSpec, text: &str) -> Json {
 /// Returns the settings that no record has, and that drivers must read from migrating services:
 /// each with its service, its name and its definition.
 #[must_use]
-pub fn values_to_discover<'a>(
-    cluster: &'a Cluster,
-    catalog: &'a Catalog,
-    facts: &BTreeMap<HostName, HostFacts>,
-) -> Vec<(&'a ServiceName, &'a String, &'a SettingSpec)> {
-    let migrating = settings_in_migration(cluster, catalog, facts, &BTreeSet::new());
+pub fn values_to_discover(input: PlanInput<'_>) -> Vec<(&ServiceName, &String, &SettingSpec)> {
+    let PlanInput {
+        cluster,
+        catalog,
+        state,
+        ..
+    } = input;
+    let migrating = settings_in_migration(cluster, catalog, state, &BTreeSet::new());
     let mut services: Vec<_> = migrating.iter().map(|setting| setting.service).collect();
     // Without any record, only a service that has had data knows its values.
-    if are_all_records_damaged(facts) {
-        let data = InitializedData::from_hosts(cluster, facts);
+    if are_all_records_damaged(input.facts) {
+        let data = &state.data_folders;
         services = cluster.services.values().collect();
-        services.retain(|service| data.without_service(&service.name) != data);
+        services.retain(|service| data.without_service(&service.name) != *data);
     }
 
     let mut all = Vec::new();
@@ -361,9 +353,8 @@ pub fn values_to_discover<'a>(
         let folder = catalog.service_folder(name);
         let settings = folder.into_iter().flat_map(|f| &f.descriptor.settings);
         for (setting_name, setting) in settings {
-            let key = setting_key(name, setting_name);
-            let is_recorded =
-                agreed_record(cluster, facts).is_some_and(|record| record.fixed.contains_key(&key));
+            let key = FixedKey::setting(name, setting_name);
+            let is_recorded = state.fixed_value(&key).is_some();
             if setting.discovered_by.is_some()
                 && !is_recorded
                 && setting.when.holds_with(&service.settings)
@@ -389,9 +380,8 @@ pub(crate) fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
             continue;
         };
         for (setting_name, migration) in migratable_settings(input.catalog, service) {
-            let key = setting_key(name, setting_name);
-            let Some((at, from)) = recorded_migration_state(input.cluster, input.facts, &key)
-            else {
+            let key = FixedKey::setting(name, setting_name);
+            let Some((at, from)) = recorded_migration_state(input.state, &key) else {
                 continue;
             };
             let is_complete =
@@ -455,7 +445,7 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
         );
     }
 
-    let has_unfinished_upgrade = |record: &HostRecord| {
+    let has_unfinished_upgrade = |record: &SharedState| {
         let finalized = record.finalized.contains_key(name.as_str());
         finalized
             || record
@@ -463,9 +453,7 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
                 .get(name.as_str())
                 .is_some_and(|v| v != version)
     };
-    if migration.supports_version(version)
-        && input.agreed_record().is_some_and(has_unfinished_upgrade)
-    {
+    if migration.supports_version(version) && input.shared().is_some_and(has_unfinished_upgrade) {
         add_refusal(
             format!("another version of {name} is not finalized"),
             format!(
@@ -507,7 +495,7 @@ fn upgrade_refusal_during_migration(migrating: &SettingInMigration<'_>) -> Optio
 
     let cause = format!(
         "{name} can't change to {version} while the migration of `{}` is not finalized: only {} supports the migration",
-        setting_key(name, migrating.setting),
+        FixedKey::setting(name, migrating.setting),
         migration.versions.join(" or ")
     );
     let help = format!(
@@ -586,8 +574,8 @@ pub(super) fn has_unfinished_migration(input: PlanInput<'_>, service: &Service) 
 fn recorded_notes_of_service(input: PlanInput<'_>, service: &Service) -> Vec<Problem> {
     let mut all = Vec::new();
     for (setting_name, migration) in migratable_settings(input.catalog, service) {
-        let key = setting_key(&service.name, setting_name);
-        let Some((at, from)) = recorded_migration_state(input.cluster, input.facts, &key) else {
+        let key = FixedKey::setting(&service.name, setting_name);
+        let Some((at, from)) = recorded_migration_state(input.state, &key) else {
             continue;
         };
         let is_intermediate =
@@ -622,7 +610,7 @@ fn finalizable_migration_note(
     setting: &str,
     migration: &SettingMigration,
 ) -> Problem {
-    let key = setting_key(&service.name, setting);
+    let key = FixedKey::setting(&service.name, setting);
     let SettingMigration { name, from, to, .. } = migration;
     let cause = format!(
         "`{key}` has migrated to `{to}` but is not finalized: it can still return to `{from}`"
@@ -641,7 +629,7 @@ fn interrupted_migration_note(
     migration: &SettingMigration,
     at: &str,
 ) -> Problem {
-    let key = setting_key(&service.name, setting);
+    let key = FixedKey::setting(&service.name, setting);
     let name = &migration.name;
     let help = if desired_value(service, setting) == migration.from {
         format!("`sdtd migrate {name} --undo` continues, `sdtd migrate {name}` migrates again")
@@ -692,7 +680,7 @@ fn intermediate_warnings(
 pub(crate) fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for migrating in settings_of_plan(input) {
-        let key = setting_key(&migrating.service.name, migrating.setting);
+        let key = FixedKey::setting(&migrating.service.name, migrating.setting);
         if migrating.goal == migrating.migration.from {
             warnings.extend(intermediate_warnings(
                 input.catalog,

@@ -12,15 +12,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Plan, RoleRef};
 
-use crate::hosts::majority::Electorate;
 use crate::input::PlanInput;
 use crate::placement::Placement;
+use crate::state::addresses::earlier_addresses;
 
 use super::host_replacement::hosts_being_replaced;
 
@@ -31,7 +30,7 @@ pub fn is_relocated(input: PlanInput<'_>) -> bool {
     if input.options.is_rollback {
         return false;
     }
-    let Some(record) = input.agreed_record() else {
+    let Some(record) = input.shared() else {
         return false;
     };
     // A host that returns with a new disk has no old addresses.
@@ -45,7 +44,7 @@ pub fn is_relocated(input: PlanInput<'_>) -> bool {
         return true;
     }
 
-    let moved = lost_addresses(input);
+    let moved = &input.state.lost_addresses;
     if moved.is_empty() {
         return false;
     }
@@ -74,7 +73,7 @@ pub fn is_relocated(input: PlanInput<'_>) -> bool {
 
 /// Returns the hosts that are off, and have missed this relocation or an earlier one.
 pub(crate) fn hosts_missing_relocation(input: PlanInput<'_>) -> BTreeSet<HostName> {
-    let record = input.agreed_record();
+    let record = input.shared();
     let has_missed = |host: &&HostName| {
         record.is_some_and(|record| record.missed_relocation.contains(*host)) || is_relocated(input)
     };
@@ -90,9 +89,9 @@ pub(crate) fn hosts_missing_relocation(input: PlanInput<'_>) -> BTreeSet<HostNam
 pub(crate) fn addresses_to_keep(
     input: PlanInput<'_>,
     is_stage_end: bool,
-) -> BTreeMap<&HostName, &str> {
+) -> BTreeMap<&HostName, &String> {
     if !is_relocated(input) {
-        return earlier_addresses(input)
+        return earlier_addresses(input.cluster, input.shared())
             .filter(|(host, _)| !input.facts.contains_key(&host.name))
             .map(|(host, old)| (&host.name, old))
             .collect();
@@ -100,71 +99,17 @@ pub(crate) fn addresses_to_keep(
     if is_stage_end {
         return BTreeMap::new();
     }
-    lost_addresses(input)
-}
-
-/// Returns the SSH hosts whose recorded address differs from the inventory's, with the recorded
-/// address.
-fn earlier_addresses(input: PlanInput<'_>) -> impl Iterator<Item = (&Host, &str)> {
-    let recorded = input
-        .agreed_record()
-        .into_iter()
-        .flat_map(|record| record.hosts.iter());
-    recorded.filter_map(move |(name, access)| {
-        let host = input.cluster.hosts.get(name)?;
-        let is_ssh = matches!(host.connection, HostConnection::Ssh { .. });
-        (is_ssh && host.address != access.address).then_some((host, access.address.as_str()))
-    })
+    input.state.lost_addresses.iter().collect()
 }
 
 /// Returns the DNS names that have left the inventory. The hosts must be queried whether they still
 /// resolve these names.
 #[must_use]
 pub(crate) fn earlier_names(input: PlanInput<'_>) -> BTreeSet<String> {
-    earlier_addresses(input)
+    earlier_addresses(input.cluster, input.shared())
         .filter(|(_, old)| old.parse::<IpAddr>().is_err())
-        .map(|(_, old)| old.to_owned())
+        .map(|(_, old)| old.clone())
         .collect()
-}
-
-/// Returns the hosts that are no longer reachable at their recorded address, with that address.
-///
-/// A host that the inventory merely addresses by another name is not included: its old address
-/// works.
-pub(crate) fn lost_addresses(input: PlanInput<'_>) -> BTreeMap<&HostName, &str> {
-    earlier_addresses(input)
-        .filter(|(host, old)| input.facts.contains_key(&host.name) && !leads_to(input, old, host))
-        .map(|(host, old)| (&host.name, old))
-        .collect()
-}
-
-/// Whether the other hosts reach `host` by a name or an IP address; true where that is unknown.
-fn leads_to(input: PlanInput<'_>, address: &str, host: &Host) -> bool {
-    if address.parse::<IpAddr>().is_ok() {
-        return has_ip_address(input, host, address);
-    }
-    let peers = Electorate::new(input.cluster, input.facts, |peer, facts| {
-        peer.name != host.name && facts.looks_up
-    });
-    !peers.refutes(peers.voters.iter().map(|(_, facts)| {
-        let found = facts.resolves.get(address);
-        found.is_some_and(|found| has_ip_address(input, host, found))
-    }))
-}
-
-fn has_ip_address(input: PlanInput<'_>, host: &Host, address: &str) -> bool {
-    // Behind NAT, a host's interfaces never have its address, but the inventory's address may still
-    // resolve to it.
-    let mut resolved = input
-        .facts
-        .values()
-        .filter_map(|facts| facts.resolves.get(&host.address));
-    if address == host.address || resolved.any(|found| found == address) {
-        return true;
-    }
-
-    let own = &input.facts[&host.name].addresses;
-    own.is_empty() || address.parse().ok().is_none_or(|old| own.contains(&old))
 }
 
 /// Returns a note that a deploy must give the services new addresses; `None` if they are up to
@@ -174,14 +119,14 @@ pub(crate) fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
     let cause = "hosts have new addresses, which the services do not know yet";
     let note = Problem::new(ErrorCode::ServiceUnreachable, cause)
         .with_help("run `sdtd deploy`; all data are kept");
-    (is_relocated(input) || !lost_addresses(input).is_empty()).then_some(note)
+    (is_relocated(input) || !input.state.lost_addresses.is_empty()).then_some(note)
 }
 
 /// Returns the warning that explains why a plan stops the whole cluster.
 #[must_use]
 pub(crate) fn relocation_warning(input: PlanInput<'_>) -> Problem {
     let mut lines = Vec::new();
-    for (name, old) in lost_addresses(input) {
+    for (name, old) in &input.state.lost_addresses {
         let new = &input.cluster.hosts[name].address;
         lines.push(format!("{name}: {old} -> {new}"));
     }
@@ -204,7 +149,7 @@ pub fn is_relocation_plan(input: PlanInput<'_>, plan: &Plan) -> bool {
 pub fn relocation_refusal(input: PlanInput<'_>, placement: &Placement) -> Option<Problem> {
     let changes_members = !placement.resized.is_empty()
         || !input.options.instances_to_reinitialize.is_empty()
-        || !hosts_being_replaced(input.cluster, input.facts).is_empty();
+        || !hosts_being_replaced(input.cluster, input.state).is_empty();
     if !changes_members || !is_relocated(input) {
         return None;
     }

@@ -9,23 +9,15 @@
 
 use std::borrow::Cow;
 
-use sdtd_facts::Facts;
 use sdtd_inventory::{Cluster, ClusterSecurity, SecuritySwitch};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::security::{SecurityPhase, SecurityRecord, SecurityState};
 
-use crate::hosts::current_instances::agreed_record;
 use crate::input::PlanInput;
 use crate::input::plan_options::SecurityAction;
 
 use super::migrations::MigrationPhase;
-
-/// Returns the security record that the hosts agree on; `None` for a cluster that is not deployed.
-#[must_use]
-pub fn recorded_security<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Option<&'a SecurityRecord> {
-    agreed_record(cluster, facts).map(|record| &record.security)
-}
 
 /// Returns the security steps of a plan in order, each as the record that hosts have during the
 /// step. A cluster that is not deployed needs no steps.
@@ -33,7 +25,7 @@ fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
     let PlanInput {
         cluster, options, ..
     } = input;
-    let Some(recorded) = recorded_security(cluster, input.facts) else {
+    let Some(recorded) = input.state.security() else {
         return Vec::new();
     };
 

@@ -25,7 +25,7 @@ const UNKNOWN_LOSS: &str = "its last writes (its descriptor does not say)";
 /// Returns the cluster as probes and drivers see it, from the inventory and the hosts' records.
 #[must_use]
 pub fn cluster_view(input: PlanInput<'_>) -> ClusterView {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     view_of_placement(input, &placement)
 }
 

@@ -64,9 +64,8 @@ pub fn host_shell_script(
     host: &Host,
     command: ShellCommand<'_>,
 ) -> Result<String, RenderError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
-    let context =
-        RenderContext::without_packages(input.cluster, input.catalog, input.facts, &placement);
+    let placement = planned_placement(input);
+    let context = RenderContext::without_packages(input, &placement);
     let services = packages_needed_on(&host.name, input.cluster, input.catalog, &placement);
 
     let mut script = command.script_head() + &profile_lines(&context, host, &services)?;
@@ -93,7 +92,7 @@ pub fn service_shell_script(
     job: Option<&JobName>,
     command: ShellCommand<'_>,
 ) -> Result<Option<String>, RenderError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     with_render_context(input, &placement, |_, context, _| {
         let Some(((service, member), host)) = context
             .service_context(&instance.service)

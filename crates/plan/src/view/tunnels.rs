@@ -234,7 +234,7 @@ pub fn local_environment(
     tunnels: &[Tunnel],
     program: &LocalProgram,
 ) -> Result<LocalEnvironment, RenderError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     with_render_context(input, &placement, |_, context, _| {
         let owner = match program {
             LocalProgram::App(name, _) => Some(name),

@@ -116,7 +116,7 @@ async fn plan_remaining_changes(
 
     // A requested replacement is done by now. The records have the replacements that still matter.
     let mut quiet = session.without_events();
-    quiet.inventory.replaced.clear();
+    quiet.choices.replacement = None;
     let again = prepare_plan(&quiet, &Request::default(), PackagePolicy::OnlyName).await?;
 
     let input = session.plan_input(&again.observed);

@@ -158,17 +158,19 @@ impl Fleet {
 /// Returns where sdtd keeps its state on each host of a cluster.
 #[must_use]
 pub fn host_state_paths(cluster: &Cluster) -> BTreeMap<HostName, HostStatePaths> {
-    let mut all = BTreeMap::new();
-    for (name, host) in &cluster.hosts {
-        let paths = HostPaths::new(cluster, host);
-        let state_paths = HostStatePaths {
-            state: paths.state_folder(),
-            incoming: paths.incoming_folder(),
-            pidfiles: matches!(host.connection, HostConnection::Local { .. }),
-        };
-        all.insert(name.clone(), state_paths);
+    let hosts = cluster.hosts.iter();
+    hosts
+        .map(|(name, host)| (name.clone(), state_paths_of(cluster, host)))
+        .collect()
+}
+
+pub(crate) fn state_paths_of(cluster: &Cluster, host: &Host) -> HostStatePaths {
+    let paths = HostPaths::new(cluster, host);
+    HostStatePaths {
+        state: paths.state_folder(),
+        incoming: paths.incoming_folder(),
+        pidfiles: matches!(host.connection, HostConnection::Local { .. }),
     }
-    all
 }
 
 /// Gives every local host without a root folder one of its own below `base`.

@@ -22,6 +22,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem, RunPhase};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
+use sdtd_model::unix_time_seconds;
 use sdtd_plan::{HostQuery, Observation, secrets_to_mask};
 
 use crate::error::RunError;
@@ -33,7 +34,9 @@ use facts::{collect_facts, collect_facts_outside_fleet};
 
 /// Observes the hosts that respond, however few they are.
 pub async fn observe_reachable(session: &Session) -> Observed {
-    let mut cluster = session.inventory.clone();
+    let mut cluster = session
+        .choices
+        .complete(&session.inventory, &session.config.catalog);
     cluster.security.secret_values = security::secret_values(session);
 
     let mut observation = Observation::new(cluster, &session.config.catalog);
@@ -42,7 +45,7 @@ pub async fn observe_reachable(session: &Session) -> Observed {
         let (answers, failed) = run_query(session, query, &mut failures).await;
         observation.add_answers(answers, &failed);
     }
-    let (cluster, facts, disputes) = observation.finish();
+    let (cluster, facts, state) = observation.finish();
 
     let HostFailures { mut missing, lost } = failures;
     missing.extend_from_slice(session.fleet.missing());
@@ -50,9 +53,10 @@ pub async fn observe_reachable(session: &Session) -> Observed {
     let observed = Observed {
         cluster,
         facts,
+        state,
         missing,
         lost,
-        disputes,
+        now: session.choices.now.unwrap_or_else(unix_time_seconds),
     };
     (session.config.hide_secrets)(secrets_to_mask(session.plan_input(&observed)));
     observed

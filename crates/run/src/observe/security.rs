@@ -14,7 +14,7 @@ use sdtd_model::id::ServiceName;
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::{
     CheckVerdict, HostCheck, certificate_checks, certificate_paths, pending_security_notes,
-    problems_with_verdict, recorded_security,
+    problems_with_verdict,
 };
 use sdtd_plan_model::InstanceView;
 
@@ -59,7 +59,7 @@ pub async fn security_notes(
     observed: &Observed,
     prober: &Prober,
 ) -> Vec<Problem> {
-    let Some(recorded) = recorded_security(&observed.cluster, &observed.facts) else {
+    let Some(recorded) = observed.state.security() else {
         return Vec::new();
     };
 

@@ -83,7 +83,7 @@ async fn find_other_machines(planner: &RequestPlanner<'_>) -> ClientsByService {
         (&member.id.service, found.unwrap_or_default())
     }));
 
-    let hosts = list_host_addresses(input.cluster, input.catalog, input.facts);
+    let hosts = list_host_addresses(input.cluster, input.facts, &input.state.addresses);
     let mut clients = ClientsByService::new();
     for (service, found) in listings.await {
         let others = found

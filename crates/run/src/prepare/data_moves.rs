@@ -14,10 +14,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunPhase};
 use sdtd_model::id::InstanceId;
 use sdtd_model::retry::Retry;
-use sdtd_plan::{
-    InterruptedMoves, Placement, changed_addresses, free_bytes, interrupted_moves,
-    lost_voters_problem,
-};
+use sdtd_plan::{InterruptedMoves, Placement, changed_addresses, free_bytes, lost_voters_problem};
 use sdtd_plan_model::{ClusterView, InstanceView, MovesByRole, ResourceChange, RoleMoves, RoleRef};
 
 use super::planner::RequestPlanner;
@@ -40,7 +37,7 @@ pub(super) async fn plan_moves(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
 ) -> Result<MovesByRole, RunError> {
-    let journal = interrupted_moves(&planner.observed.cluster, &planner.observed.facts);
+    let journal = planner.observed.state.moves.clone();
     if matches!(planner.request.action, RequestedAction::CancelMoves) {
         return plan_move_cancellation(planner, placement, &journal);
     }

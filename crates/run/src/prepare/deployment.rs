@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use sdtd_inventory::HostReplacement;
 use sdtd_model::event::RunPhase;
 use sdtd_plan::{
     PackageOffers, Placement, PlanInput, SecurityAction, added_package_requests,
@@ -55,12 +54,7 @@ pub(super) async fn prepare_deployment(
 ) -> Result<PreparedPlan, RunError> {
     let mut session = session.clone();
     if let RequestedAction::ReplaceHost { host, by, .. } = &request.action {
-        let replacement = HostReplacement {
-            by: by.clone(),
-            gone: false,
-        };
-        let replaced = &mut session.inventory.replaced;
-        replaced.entry(host.clone()).or_insert(replacement);
+        session.choices.replacement = Some((host.clone(), by.clone()));
     }
 
     let mut observed = observe_majority(&session).await?;
@@ -72,10 +66,9 @@ pub(super) async fn prepare_deployment(
     refuse_if_any(refusals)?;
 
     let security = prepare_security(&mut session, &mut observed, request.plan_options().security)?;
-    for found in discover_unrecorded_values(&session, &observed).await? {
-        found.add_to(&mut session.inventory);
-        found.add_to(&mut observed.cluster);
-    }
+    let discovered = discover_unrecorded_values(&session, &observed).await?;
+    session.choices.discovered.extend(discovered);
+    (session.choices).add_to(&mut observed.cluster, &session.config.catalog);
     if matches!(&request.action, RequestedAction::Deploy(options) if options.verifies_packages) {
         verify_packages(&session, &mut observed, package_policy).await?;
     }

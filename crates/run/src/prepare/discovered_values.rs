@@ -1,9 +1,6 @@
 //! Asks running services for the values of fixed settings that no record has yet, such as the id
 //! that a cluster gave itself.
 
-use serde_json::Value as Json;
-
-use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
@@ -13,30 +10,14 @@ use crate::error::RunError;
 use crate::observed::Observed;
 use crate::session::Session;
 
-/// The value that a running service has for one of its settings.
-pub(super) struct DiscoveredValue {
-    service: ServiceName,
-    setting: String,
-    value: String,
-}
-
-impl DiscoveredValue {
-    pub(super) fn add_to(&self, cluster: &mut Cluster) {
-        if let Some(service) = cluster.services.get_mut(&self.service) {
-            let value = Json::from(self.value.as_str());
-            service.settings.insert(self.setting.clone(), value);
-        }
-    }
-}
-
-/// Fails if a service does not respond, or the inventory has another value.
+/// Returns each value with its service and setting. Fails if a service does not respond, or the inventory has another value.
 pub(super) async fn discover_unrecorded_values(
     session: &Session,
     observed: &Observed,
-) -> Result<Vec<DiscoveredValue>, RunError> {
+) -> Result<Vec<(ServiceName, String, String)>, RunError> {
     let config = &session.config;
     let prober = session.create_prober(session.cluster_view(observed));
-    let wanted = values_to_discover(&observed.cluster, &config.catalog, &observed.facts);
+    let wanted = values_to_discover(session.plan_input(observed));
 
     let mut discovered = Vec::new();
     for (service, name, setting) in wanted {
@@ -62,11 +43,7 @@ pub(super) async fn discover_unrecorded_values(
             return Err(RunError::refused(problem));
         }
 
-        discovered.push(DiscoveredValue {
-            service: service.clone(),
-            setting: name.clone(),
-            value,
-        });
+        discovered.push((service.clone(), name.clone(), value));
     }
     Ok(discovered)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::{agreed_record, hosts_being_replaced, unknown_host_refusal};
+use sdtd_plan::{hosts_being_replaced, unknown_host_refusal};
 use sdtd_plan_model::InstanceView;
 
 use crate::error::RunError;
@@ -21,11 +21,11 @@ pub(super) async fn check_may_replace(
     session: &Session,
     observed: &Observed,
 ) -> Result<(), RunError> {
-    if let Some(problem) = unknown_host_refusal(&observed.cluster, &observed.facts) {
+    if let Some(problem) = unknown_host_refusal(&observed.cluster, &observed.state) {
         return Err(RunError::InvalidRequest(problem));
     }
 
-    let under_way = hosts_being_replaced(&observed.cluster, &observed.facts);
+    let under_way = hosts_being_replaced(&observed.cluster, &observed.state);
     for host in &under_way {
         // A replacement may have died, too. The bound keeps damaged records from looping.
         let replaced = &observed.cluster.replaced;
@@ -83,7 +83,7 @@ async fn check_is_dead(
     replacement: &HostName,
     observed: &Observed,
 ) -> Result<(), RunError> {
-    let record = agreed_record(&observed.cluster, &observed.facts);
+    let record = observed.state.shared.as_ref();
     let Some(reach) = record.and_then(|record| record.hosts.get(host)) else {
         return Ok(());
     };

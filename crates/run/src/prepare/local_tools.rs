@@ -34,7 +34,7 @@ pub async fn check_local_tools(
     session: &Session,
     input: PlanInput<'_>,
 ) -> Result<Vec<HostCheck>, RunError> {
-    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let placement = planned_placement(input);
     let needed = missing_packages(
         input.cluster,
         &session.config.catalog,

@@ -9,7 +9,7 @@ use sdtd_facts::Facts;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::{interrupted_moves, is_relocation_plan};
+use sdtd_plan::is_relocation_plan;
 use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
 
 use crate::error::{RunError, refuse_if_any};
@@ -96,7 +96,7 @@ async fn assess_service_outage(
 
     let planned = plan.waves.iter().flat_map(|wave| &wave.resources);
     let planned: Vec<&ResourceChange> = planned.collect();
-    let journal = interrupted_moves(&observed.cluster, &observed.facts);
+    let journal = observed.state.moves.clone();
     let begun = journal.values().flat_map(|begun| &begun.changes);
     let begun: Vec<&ResourceChange> = begun.collect();
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use sdtd_inventory::Cluster;
 use sdtd_plan_model::Plan;
 use sdtd_security::ClusterSecrets;
 
+use crate::choices::RunChoices;
 use crate::observed::Observed;
 use crate::session::Session;
 
@@ -36,8 +36,7 @@ pub struct PreparedPlan {
     pub secrets: ClusterSecrets,
     /// What happens if the hosts change before the plan is applied.
     pub on_drift: DriftPolicy,
-    /// The inventory's cluster, with the choices that were made for this plan.
-    inventory: Cluster,
+    choices: RunChoices,
 }
 
 impl PreparedPlan {
@@ -55,7 +54,7 @@ impl PreparedPlan {
             observed,
             secrets: session.secrets.clone(),
             on_drift: DriftPolicy::Refuse,
-            inventory: session.inventory.clone(),
+            choices: session.choices.clone(),
         }
     }
 
@@ -64,7 +63,7 @@ impl PreparedPlan {
     #[must_use]
     pub fn continue_session(&self, session: &Session) -> Session {
         Session {
-            inventory: self.inventory.clone(),
+            choices: self.choices.clone(),
             secrets: self.secrets.clone(),
             ..session.clone()
         }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan::{dynamic_config_questions, recorded_topics};
+use sdtd_plan::dynamic_config_questions;
 use sdtd_plan_model::ResourceChange;
 
 use super::feature_raise::find_feature_raises;
@@ -66,7 +66,13 @@ pub(super) async fn compare_resources(
             }
             let topics = driver.require_topics().map_err(to_refusal)?;
             if !is_running {
-                let deployed = recorded_topics(planner.input());
+                let deployed = planner
+                    .observed
+                    .state
+                    .shared
+                    .as_ref()
+                    .map(|shared| shared.topics.clone())
+                    .unwrap_or_default();
                 return Ok(topics.plan_new_topics(driver_request, wanted, &deployed));
             }
             let found = topics.compare_topics(driver_request, wanted).await;

@@ -4,9 +4,8 @@
 use sdtd_inventory::SecuritySwitch;
 use sdtd_model::event::Problem;
 use sdtd_model::security::{SecurityPhase, SecurityRecord};
-use sdtd_model::unix_time_seconds;
 use sdtd_plan::{
-    CheckVerdict, SecurityAction, final_security_state, problems_with_verdict, recorded_security,
+    CheckVerdict, SecurityAction, final_security_state, problems_with_verdict,
     security_change_refusal,
 };
 use sdtd_plan_model::{MonitorAccess, ResourceChange, ServiceChange};
@@ -31,9 +30,7 @@ pub(crate) fn prepare_security(
 ) -> Result<SecurityAction, RunError> {
     let certificates = check_certificates(session, observed);
     let mut refusals = problems_with_verdict(&certificates, CheckVerdict::Fail);
-    let recorded = recorded_security(&observed.cluster, &observed.facts)
-        .cloned()
-        .unwrap_or_default();
+    let recorded = observed.state.security().cloned().unwrap_or_default();
 
     match choose_security_action(session, action, &recorded, observed) {
         Ok(action) if refusals.is_empty() => {
@@ -91,17 +88,19 @@ fn generate_secrets(
     recorded: &SecurityRecord,
 ) -> Result<(), Problem> {
     let security = &mut observed.cluster.security;
-    let secrets = &mut session.secrets;
+    let Session {
+        secrets,
+        choices,
+        config,
+        ..
+    } = session;
     if security.switch != SecuritySwitch::On && recorded.is_plain() {
         return Ok(());
     }
 
-    // The time and the new authority stay the same for all plans of a run.
-    if security.now == 0 {
-        security.now = unix_time_seconds();
-    }
-    if security.new_authority.is_none() {
-        security.new_authority = match (
+    choices.now = Some(observed.now);
+    if choices.new_authority.is_none() {
+        choices.new_authority = match (
             action,
             recorded.state.authorities.len(),
             secrets.newest_authority(),
@@ -113,29 +112,22 @@ fn generate_secrets(
             _ => None,
         };
     }
-    session.inventory.security.now = security.now;
-    session
-        .inventory
-        .security
-        .new_authority
-        .clone_from(&security.new_authority);
 
     // A new cluster starts in the phase `closed`, so it must trust its authority from the start.
     if security.state.phase.accepts_tls() && security.state.authorities.is_empty() {
         security
             .state
             .authorities
-            .extend(security.new_authority.clone());
+            .extend(choices.new_authority.clone());
     }
 
     for login in security.logins.keys() {
         secrets.ensure_password(login);
     }
-    (session.config.hide_secrets)(secrets.values_to_mask());
+    (config.hide_secrets)(secrets.values_to_mask());
 
-    for cluster in [&mut observed.cluster, &mut session.inventory] {
-        cluster.hand_out_passwords(&session.config.catalog, &secrets.passwords);
-    }
+    choices.passwords.clone_from(&secrets.passwords);
+    choices.add_to(&mut observed.cluster, &config.catalog);
     Ok(())
 }
 

@@ -239,6 +239,7 @@ async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
         ..RunConfig::clone(&run.session.config)
     };
     run.session = Session {
+        choices: sdtd_run::RunChoices::default(),
         config: Arc::new(config),
         fleet: Fleet::new(connector.connect(hosts).await, connector),
         inventory: opened.loaded.cluster,

@@ -62,6 +62,7 @@ pub(crate) async fn run_report_command(global: &GlobalArgs, args: &ReportArgs) -
     let sources = ReportSources {
         diagram,
         facts: &observed.facts,
+        state: &observed.state,
         inventory: &inventory,
         benchmarks: BenchResult::read_all(&state_folder.join(RESULTS_FILE)),
         drills: PastDrill::read_all(&state_folder),

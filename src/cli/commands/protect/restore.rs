@@ -13,7 +13,7 @@ use sdtd_backup::{
 use sdtd_host::lock::ClusterLock;
 use sdtd_model::StopSignal;
 use sdtd_model::event::{EventKind, RunPhase, RunSummary};
-use sdtd_plan::{UnfinishedRestores, find_unfinished_restores};
+use sdtd_plan::UnfinishedRestores;
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_all;
 use sdtd_run::prepare::wait_for_recovery;
@@ -101,7 +101,7 @@ async fn confirm_restore(
 ) -> Result<(Observed, ConfirmedRestore), CommandError> {
     Box::pin(wait_for_recovery(&run.session)).await?;
     let observed = observe_all(&run.session).await?;
-    let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
+    let unfinished = observed.state.restores.clone();
     for (store, restore) in &unfinished {
         run.events.emit_warning(restore.to_note(store));
     }

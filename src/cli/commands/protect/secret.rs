@@ -74,7 +74,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     .await?;
     let observed = observe_reachable(&run.session).await;
     run.close().await;
-    let Some(value) = secret.stored_value(&cluster, &observed.facts) else {
+    let Some(value) = secret.stored_value(&observed.state) else {
         fail_if_unreachable(&global.without_screen(), &observed.missing)?;
         let problem = Problem::new(
             ErrorCode::SecretMissing,

@@ -11,7 +11,7 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_inventory::edit::set_keyword;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
-use sdtd_plan::{Audience, SecurityAction, current_exposures, exposure_help, recorded_security};
+use sdtd_plan::{Audience, SecurityAction, current_exposures, exposure_help};
 use sdtd_run::Observed;
 use sdtd_run::observe::security_notes;
 use sdtd_run::prepare::RequestedAction;
@@ -128,9 +128,7 @@ async fn print_security(
     observed: &Observed,
 ) -> Result<(), CommandFailure> {
     let session = &run.session;
-    let recorded = recorded_security(&observed.cluster, &observed.facts)
-        .cloned()
-        .unwrap_or_default();
+    let recorded = observed.state.security().cloned().unwrap_or_default();
     let phase = recorded.common_state().phase;
     let authorities: Vec<_> = recorded
         .state
@@ -186,8 +184,10 @@ pub(crate) fn write_ca_file(
     observed: &Observed,
 ) -> Result<PathBuf, CommandFailure> {
     let cluster = &observed.cluster;
-    let Some(record) =
-        recorded_security(cluster, &observed.facts).filter(|record| !record.state.is_plain())
+    let Some(record) = observed
+        .state
+        .security()
+        .filter(|record| !record.state.is_plain())
     else {
         return Err(Problem::new(
             ErrorCode::InvalidArgument,

@@ -59,7 +59,7 @@ impl SavedPlan {
     pub fn reproducible_session(session: &Session, time: u64) -> Session {
         let mut session = session.clone();
         PUBLIC_SEED.clone_into(&mut Arc::make_mut(&mut session.config).seed);
-        session.inventory.security.now = time;
+        session.choices.now = Some(time);
         session
     }
 

@@ -17,8 +17,8 @@ use sdtd_packages::{
     write_bundle,
 };
 use sdtd_plan::{
-    PlanInput, added_package_requests, choose_versions, missing_packages, package_search,
-    planned_placement, release_with_python,
+    ClusterState, PlanInput, added_package_requests, choose_versions, missing_packages,
+    package_search, planned_placement, release_with_python,
 };
 use sdtd_run::prepare::fetch_packages;
 
@@ -153,9 +153,9 @@ fn list_contents(
         };
         let names = cluster.hosts.keys();
         let facts: BTreeMap<_, _> = names.map(|name| (name.clone(), bare(name))).collect();
-        choose_versions(cluster, catalog, &facts);
+        choose_versions(cluster, catalog, &facts, &ClusterState::default());
 
-        let placement = planned_placement(cluster, catalog, &facts);
+        let placement = planned_placement(PlanInput::of_new_hosts(cluster, catalog, &facts));
         let added = added_package_requests(cluster, &placement, &facts);
         contents.requests.extend(added.libraries.into_values());
         for (service, _) in missing_packages(cluster, catalog, &placement, &facts) {
@@ -163,7 +163,7 @@ fn list_contents(
                 arch: *arch,
                 python_version: python_version.to_owned(),
             };
-            let input = PlanInput::of_facts(cluster, catalog, &facts);
+            let input = PlanInput::of_new_hosts(cluster, catalog, &facts);
             let search = package_search(input, &(service.clone(), platform)).map_err(|e| {
                 CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
             })?;

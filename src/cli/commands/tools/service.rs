@@ -324,7 +324,7 @@ fn print_service_files(
     global.templates.extend(folders);
     let opened = open_inventory_offline(&global, &args.inventory.clone().into())?;
     let facts = assumed_facts(&opened.loaded.cluster);
-    let input = PlanInput::of_facts(&opened.loaded.cluster, &opened.catalog, &facts);
+    let input = PlanInput::of_new_hosts(&opened.loaded.cluster, &opened.catalog, &facts);
     let mut instances = plan(input).and_then(|_| rendered_files(input))?;
 
     instances.retain(|(id, _)| {

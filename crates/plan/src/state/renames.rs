@@ -11,27 +11,30 @@ use std::sync::Arc;
 
 use tracing::debug;
 
-use sdtd_facts::{Facts, HostRecord};
+use sdtd_facts::{FixedKey, HostRecord};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 
 use super::majority::Electorate;
+use super::record_vote::Records;
 
 /// Returns the hosts that were renamed in the inventory, now or earlier, as a map from old name to
 /// new name. If two hosts have the same record, one is a copy: neither counts as renamed.
-#[must_use]
-pub(crate) fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName, HostName> {
-    let electorate = Electorate::of_members(cluster, facts);
+pub(super) fn find_renamed_hosts(
+    members: &Electorate<'_>,
+    records: &Records,
+) -> BTreeMap<HostName, HostName> {
+    let cluster = members.cluster;
     let is_believed = |claim: &dyn Fn(&HostRecord) -> bool| {
-        let verdict = electorate.poll(|_, own| own.record.as_ref().map(claim));
+        let verdict = members.poll(|host, _| Some(claim(&records[&host.name])));
         verdict.uncontested() == Some(true)
     };
 
     let mut found = BTreeMap::new();
     let mut copied = BTreeSet::new();
-    for (name, record) in own_records(cluster, facts) {
+    for (name, record) in own_records(cluster, records) {
         // An interrupted run may have written the new name to this host only.
         let earlier = record.renamed.iter().filter(|(_, new)| *new == name);
         for old in earlier.map(|(old, _)| old).chain([&record.host]) {
@@ -52,8 +55,8 @@ pub(crate) fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<H
 
     // Hosts that were unreachable during an earlier renaming still know only the old names. So the
     // renamings that other records have count too.
-    let records = own_records(cluster, facts);
-    let recorded: BTreeSet<_> = records.flat_map(|(_, record)| &record.renamed).collect();
+    let own = own_records(cluster, records);
+    let recorded: BTreeSet<_> = own.flat_map(|(_, record)| &record.renamed).collect();
     let latest = |name: &HostName| found.get(name).unwrap_or(name).clone();
     let mut renamed = BTreeMap::new();
     for (old, new) in recorded {
@@ -70,15 +73,15 @@ pub(crate) fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<H
     renamed
 }
 
-/// Replaces the old names of the cluster's renamed hosts in all records of the facts.
-pub(crate) fn apply_new_names(cluster: &Cluster, facts: &mut Facts) {
+/// Replaces the old names of the cluster's renamed hosts in all records.
+pub(super) fn apply_new_names(cluster: &Cluster, records: &mut Records) {
     let renamed = &cluster.renamed;
     if renamed.is_empty() {
         return;
     }
 
     debug!(?renamed, "reading the records under the new names of hosts");
-    for record in facts.values_mut().filter_map(|f| f.record.as_mut()) {
+    for record in records.values_mut() {
         rename_in_record(record, renamed);
     }
 }
@@ -95,9 +98,9 @@ pub(crate) fn under_new_name(
 
 /// Returns a notice for each renamed host whose own record does not list the renaming yet.
 #[must_use]
-pub(crate) fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
+pub(crate) fn describe_renamed_hosts(cluster: &Cluster, records: &Records) -> Vec<Problem> {
     let is_written = |old: &HostName, new: &HostName| {
-        let record = facts.get(new).and_then(|facts| facts.record.as_ref());
+        let record = records.get(new);
         record.is_some_and(|record| record.renamed.contains_key(old))
     };
     let fresh = cluster.renamed.iter();
@@ -113,9 +116,9 @@ pub(crate) fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Pr
 /// Refuses hosts that have the record of another host: addresses were mixed up, or a disk was
 /// copied.
 #[must_use]
-pub(crate) fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
+pub(crate) fn mistaken_name_refusals(cluster: &Cluster, records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
-    for (name, record) in own_records(cluster, facts) {
+    for (name, record) in own_records(cluster, records) {
         let old = &record.host;
         if old == name || cluster.renamed.contains_key(old) {
             continue;
@@ -125,7 +128,8 @@ pub(crate) fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Pr
             format!(
                 "the record on {name} says that it is {old}, and the inventory has {old} at another address"
             )
-        } else if own_records(cluster, facts).all(|(other, own)| other == name || &own.host != old)
+        } else if own_records(cluster, records)
+            .all(|(other, own)| other == name || &own.host != old)
         {
             format!(
                 "the record on {name} says that it is {old}, which the other hosts do not confirm"
@@ -157,10 +161,10 @@ pub(crate) fn local_folder(host: &Host) -> Option<String> {
 /// Returns the records that the inventory's hosts keep of themselves, for this cluster.
 fn own_records<'a>(
     cluster: &'a Cluster,
-    facts: &'a Facts,
+    records: &'a Records,
 ) -> impl Iterator<Item = (&'a HostName, &'a HostRecord)> {
     let hosts = cluster.listed_hosts().map(|(name, _)| name);
-    let records = hosts.filter_map(|name| Some((name, facts.get(name)?.record.as_ref()?)));
+    let records = hosts.filter_map(|name| Some((name, records.get(name)?)));
     records.filter(|(_, record)| record.cluster == cluster.name.as_str())
 }
 
@@ -193,14 +197,11 @@ fn rename_in_record(record: &mut HostRecord, renamed: &BTreeMap<HostName, HostNa
 
     record.missed_relocation = record.missed_relocation.iter().map(new_name).collect();
 
-    // Some values belong to an instance: `service.role@host name`.
     let fixed = record.fixed.iter().map(|(key, value)| {
-        let parts = key.split_once(' ');
-        let instance = parts.and_then(|(id, rest)| Some((id.parse::<InstanceId>().ok()?, rest)));
-        let key = instance.map_or_else(
-            || key.clone(),
-            |(id, rest)| format!("{} {rest}", under_new_name(renamed, &id)),
-        );
+        let mut key = key.clone();
+        if let FixedKey::Address(id, _) | FixedKey::FirstFolder(id) = &mut key {
+            id.host = new_name(&id.host);
+        }
         (key, value.clone())
     });
     record.fixed = Arc::new(fixed.collect());
@@ -209,7 +210,8 @@ fn rename_in_record(record: &mut HostRecord, renamed: &BTreeMap<HostName, HostNa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sdtd_facts::{HostAccess, HostFacts};
+    use sdtd_catalog::Catalog;
+    use sdtd_facts::{Facts, HostAccess, HostFacts};
     use sdtd_model::id::CpuArchitecture;
 
     fn name(text: &str) -> HostName {
@@ -249,41 +251,35 @@ mod tests {
         let placement = placement.map(|(id, n)| (id.parse().unwrap(), Some(n)));
         let facts = hosts.iter().map(|(own, recorded)| {
             let mut facts = HostFacts::bare(own, CpuArchitecture::Aarch64, 1024);
-            facts.record = Some(HostRecord {
-                is_relocating: false,
-                missed_relocation: BTreeSet::new(),
-                release: String::new(),
-                security: sdtd_model::security::SecurityRecord::default(),
-                format: 1,
-                cluster: "c".to_owned(),
-                host: name(recorded),
+            let fixed = [("db.node@b port", "b:1"), ("db.mode", "x")];
+            let fixed =
+                fixed.map(|(key, value)| (key.to_owned().try_into().unwrap(), value.to_owned()));
+            let mut record = HostRecord {
                 placement: Arc::new(BTreeMap::from(placement.clone())),
-                numbers: BTreeMap::new(),
-                versions: BTreeMap::new(),
-                finalized: BTreeMap::new(),
-                fixed: Arc::new(BTreeMap::from([
-                    ("db.node@b port".to_owned(), "b:1".to_owned()),
-                    ("db.mode".to_owned(), "x".to_owned()),
-                ])),
-                services: BTreeMap::new(),
-                owns: BTreeSet::new(),
-                data: BTreeSet::new(),
-                ports: BTreeSet::new(),
-                prefix: None,
-                units: BTreeSet::new(),
+                fixed: Arc::new(fixed.into()),
                 hosts: Arc::new(BTreeMap::from(known.clone())),
-                replaced: BTreeMap::new(),
-                renamed: BTreeMap::new(),
-                topics: BTreeSet::new(),
-            });
+                ..HostRecord::empty("c", &name(recorded))
+            };
+            if *recorded == "node2" {
+                record.renamed.insert(name("b"), name("node2"));
+            }
+            facts.record = Some(record.into());
             (name(own), facts)
         });
         (cluster, facts.collect())
     }
 
+    /// Returns the cluster with its new names, and the records as they are read then.
+    fn observe(hosts: &[(&str, &str)]) -> (Cluster, Records) {
+        let (mut cluster, facts) = world(hosts);
+        let catalog = Catalog::default();
+        cluster.renamed = crate::agree(&cluster, &catalog, &facts).renamed;
+        let records = crate::agree(&cluster, &catalog, &facts).records;
+        (cluster, records)
+    }
+
     fn renamed(hosts: &[(&str, &str)]) -> String {
-        let (cluster, facts) = world(hosts);
-        let found = find_renamed_hosts(&cluster, &facts);
+        let found = observe(hosts).0.renamed;
         let found: Vec<String> = found
             .iter()
             .map(|(old, new)| format!("{old}>{new}"))
@@ -314,45 +310,36 @@ mod tests {
 
     #[test]
     fn records_are_read_under_the_new_names() {
-        let (mut cluster, mut facts) = world(&[("a", "a"), ("node2", "b")]);
-        let found = find_renamed_hosts(&cluster, &facts);
-        cluster.renamed = found;
-        apply_new_names(&cluster, &mut facts);
-        for facts in facts.values() {
-            let record = facts.record.as_ref().unwrap();
+        let (cluster, records) = observe(&[("a", "a"), ("node2", "b")]);
+        for record in records.values() {
             let placed: Vec<String> = record.placement.keys().map(ToString::to_string).collect();
             assert_eq!(placed, ["db.node@a", "db.node@node2"]);
             assert!(
                 record.hosts.contains_key(&name("node2")) && !record.hosts.contains_key(&name("b"))
             );
-            let fixed: Vec<&str> = record.fixed.keys().map(String::as_str).collect();
+            let fixed: Vec<String> = record.fixed.keys().map(ToString::to_string).collect();
             assert_eq!(fixed, ["db.mode", "db.node@node2 port"]);
         }
-        assert_eq!(
-            facts[&name("node2")].record.as_ref().unwrap().host,
-            name("node2")
-        );
+        assert_eq!(records[&name("node2")].host, name("node2"));
         assert!(
-            describe_renamed_hosts(&cluster, &facts)[0]
+            describe_renamed_hosts(&cluster, &records)[0]
                 .cause
                 .contains("b is now called node2")
         );
-        assert!(mistaken_name_refusals(&cluster, &facts).is_empty());
+        assert!(mistaken_name_refusals(&cluster, &records).is_empty());
     }
 
     #[test]
     fn rename_applies_to_record_of_host_that_was_unreachable() {
-        let (mut cluster, mut facts) = world(&[("a", "a"), ("node2", "node2")]);
-        let own = facts.get_mut(&name("node2")).unwrap();
-        own.record.as_mut().unwrap().renamed = BTreeMap::from([(name("b"), name("node2"))]);
-        let found = find_renamed_hosts(&cluster, &facts);
-        assert_eq!(found, BTreeMap::from([(name("b"), name("node2"))]));
-        cluster.renamed = found;
-        apply_new_names(&cluster, &mut facts);
-        let record = facts[&name("a")].record.as_ref().unwrap();
+        let (cluster, records) = observe(&[("a", "a"), ("node2", "node2")]);
+        assert_eq!(
+            cluster.renamed,
+            BTreeMap::from([(name("b"), name("node2"))])
+        );
+        let record = &records[&name("a")];
         assert!(has_instances(record, &name("node2")) && !has_instances(record, &name("b")));
         assert!(
-            describe_renamed_hosts(&cluster, &facts).is_empty(),
+            describe_renamed_hosts(&cluster, &records).is_empty(),
             "the rename was already reported"
         );
     }
@@ -364,12 +351,9 @@ mod tests {
             &[("a", "b"), ("b", "a")],
             &[("a", "a"), ("c1", "b"), ("c2", "b")],
         ] {
-            let (mut cluster, mut facts) = world(hosts);
-            let found = find_renamed_hosts(&cluster, &facts);
-            cluster.renamed = found;
-            apply_new_names(&cluster, &mut facts);
+            let (cluster, records) = observe(hosts);
             assert!(
-                !mistaken_name_refusals(&cluster, &facts).is_empty(),
+                !mistaken_name_refusals(&cluster, &records).is_empty(),
                 "{hosts:?}"
             );
         }

@@ -2,14 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_facts::{FileFact, HostFacts};
-use sdtd_inventory::{Cluster, Host};
-use sdtd_model::id::{HostName, InstanceId};
+use sdtd_facts::Facts;
+use sdtd_inventory::Cluster;
+use sdtd_model::id::InstanceId;
 use sdtd_plan_model::{ResourceChange, RoleRef, parse_move_records};
 
-use super::current_instances;
+use crate::desired::damage::has_torn_lines;
+use crate::hosts::current_instances::current_instance;
+use crate::hosts::paths::HostPaths;
+
+use super::files::StateFile;
 use super::majority::Electorate;
-use super::paths::HostPaths;
+
+/// A host's list of unfinished moves, as `format_move_records` writes it.
+pub(crate) struct MoveList(pub(crate) String);
+
+impl StateFile for MoveList {
+    const NAME: &str = "moving";
+
+    fn parse(text: &str) -> Option<Self> {
+        let are_valid = parse_move_records(text).len() == text.lines().count();
+        (are_valid && !text.is_empty() && !has_torn_lines(text)).then(|| Self(text.to_owned()))
+    }
+
+    fn to_text(&self) -> String {
+        self.0.clone()
+    }
+}
 
 /// The data moves that an interrupted run had started for a role.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -22,28 +41,13 @@ pub struct InterruptedMoves {
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
 }
 
-/// Returns the text to write: that of the host's file `now` if it has the same moves in another
-/// format, else `wanted`.
-pub(crate) fn keep_earlier_move_records(wanted: &str, now: Option<&FileFact>) -> String {
-    let now = now.map_or("", |file| &file.text);
-    let text = if parse_move_records(now) == parse_move_records(wanted) {
-        now
-    } else {
-        wanted
-    };
-    text.to_owned()
-}
-
-/// Returns the unfinished moves that the hosts agree on, by role.
-#[must_use]
-pub fn interrupted_moves(
-    cluster: &Cluster,
-    facts: &BTreeMap<HostName, HostFacts>,
-) -> BTreeMap<RoleRef, InterruptedMoves> {
-    let electorate = Electorate::of_members(cluster, facts);
-    let voters = electorate.voters.iter();
-    let claims: Vec<_> = voters
-        .map(|(host, own)| moves_on_host(cluster, host, own))
+/// Returns the unfinished moves that the hosts agree on, by role. A damaged list counts as far as it
+/// is intact.
+pub(super) fn agree_on_moves(members: &Electorate<'_>) -> BTreeMap<RoleRef, InterruptedMoves> {
+    let majority = members.majority;
+    let texts = members.texts_of::<MoveList>();
+    let claims: Vec<_> = texts
+        .map(|text| moves_in(members.cluster, text.unwrap_or_default()))
         .collect();
 
     let mut moves_by_role = BTreeMap::new();
@@ -53,10 +57,10 @@ pub fn interrupted_moves(
         .collect::<BTreeSet<_>>()
     {
         let of_role = || claims.iter().map(|claim| claim.get(role));
-        if !electorate.confirms(of_role().map(|moves| moves.is_some())) {
+        if !majority.confirms(of_role().map(|moves| moves.is_some())) {
             continue;
         }
-        if let Some(Some(moves)) = electorate.decide(of_role()).agreed() {
+        if let Some(Some(moves)) = majority.decide(of_role()).agreed() {
             moves_by_role.insert(role.clone(), moves.clone());
             continue;
         }
@@ -70,7 +74,7 @@ pub fn interrupted_moves(
             let ids = moves.instances_to_reinitialize.iter().filter(|id| {
                 let names =
                     |other: &InterruptedMoves| other.instances_to_reinitialize.contains(*id);
-                electorate.confirms(of_role().map(|other| other.is_some_and(names)))
+                majority.confirms(of_role().map(|other| other.is_some_and(names)))
             });
             merged.instances_to_reinitialize.extend(ids.cloned());
         }
@@ -79,14 +83,9 @@ pub fn interrupted_moves(
     moves_by_role
 }
 
-fn moves_on_host(
-    cluster: &Cluster,
-    host: &Host,
-    facts: &HostFacts,
-) -> BTreeMap<RoleRef, InterruptedMoves> {
-    let file = facts.files.get(&HostPaths::new(cluster, host).moves_file());
+fn moves_in(cluster: &Cluster, text: &str) -> BTreeMap<RoleRef, InterruptedMoves> {
     let mut moves_by_role: BTreeMap<RoleRef, InterruptedMoves> = BTreeMap::new();
-    for line in parse_move_records(file.map_or("", |file| &file.text)) {
+    for line in parse_move_records(text) {
         if !cluster.services.contains_key(&line.role.service) {
             continue;
         }
@@ -94,7 +93,7 @@ fn moves_on_host(
         let now = line
             .reinitialized
             .iter()
-            .map(|id| current_instances::current_instance(cluster, id));
+            .map(|id| current_instance(cluster, id));
         known.instances_to_reinitialize.extend(now);
         add_missing(&mut known.changes, line.changes);
         add_missing(&mut known.refill, line.refill);
@@ -115,17 +114,18 @@ fn add_missing(known: &mut Vec<ResourceChange>, more: Vec<ResourceChange>) {
 #[must_use]
 pub(crate) fn instances_to_reinitialize(
     cluster: &Cluster,
-    facts: &BTreeMap<HostName, HostFacts>,
+    facts: &Facts,
+    moves: &BTreeMap<RoleRef, InterruptedMoves>,
 ) -> BTreeSet<InstanceId> {
-    let begun = interrupted_moves(cluster, facts).into_values();
     let is_stopped = |id: &InstanceId| {
         let host = cluster.hosts.get(&id.host).zip(facts.get(&id.host));
         host.is_some_and(|(host, facts)| {
             !facts.is_unit_running(&HostPaths::new(cluster, host).unit_name(id))
         })
     };
-    begun
-        .flat_map(|begun| begun.instances_to_reinitialize)
+    moves
+        .values()
+        .flat_map(|begun| begun.instances_to_reinitialize.clone())
         .filter(is_stopped)
         .collect()
 }

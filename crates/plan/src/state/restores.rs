@@ -12,9 +12,8 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::ServiceName;
 
-use crate::hosts::majority::{Electorate, Verdict};
-use crate::hosts::paths::HostPaths;
-use crate::input::PlanInput;
+use super::files::StateFile;
+use super::majority::{Electorate, Verdict};
 
 /// A restore into one store that has not ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,41 +31,42 @@ pub struct UnfinishedRestore {
 /// The unfinished restores by their store. A host's file has this as JSON.
 pub type UnfinishedRestores = BTreeMap<ServiceName, UnfinishedRestore>;
 
-/// Parses a host's list of unfinished restores; `None` if it is damaged.
-#[must_use]
-pub fn parse_unfinished_restores(text: &str) -> Option<UnfinishedRestores> {
-    let restores: UnfinishedRestores = serde_json::from_str(text)
-        .inspect_err(|error| debug!(line = error.line(), "a list of restores is damaged"))
-        .ok()?;
-    let is_valid = restores
-        .values()
-        .flat_map(|restore| {
-            restore
-                .saved
+impl StateFile for UnfinishedRestores {
+    const NAME: &str = "restoring.json";
+
+    fn parse(text: &str) -> Option<Self> {
+        let restores: Self = serde_json::from_str(text)
+            .inspect_err(|error| debug!(line = error.line(), "a list of restores is damaged"))
+            .ok()?;
+        let is_line = |text: &String| !text.is_empty() && !text.contains(char::is_control);
+        let is_valid = restores.values().all(|one| {
+            one.saved
                 .iter()
-                .chain([&restore.backup])
-                .chain(&restore.only)
-        })
-        .all(|text| !text.is_empty() && !text.contains(char::is_control));
-    is_valid.then_some(restores)
+                .chain([&one.backup])
+                .chain(&one.only)
+                .all(is_line)
+        });
+        is_valid.then_some(restores)
+    }
+
+    fn to_text(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
 }
 
 /// Returns the unfinished restores into services of the inventory, unless most hosts deny them.
-#[must_use]
-pub fn find_unfinished_restores(input: PlanInput<'_>) -> UnfinishedRestores {
-    let electorate = Electorate::of_members(input.cluster, input.facts);
-    let lists = electorate.voters.iter().filter_map(|(host, own)| {
-        let path = HostPaths::new(input.cluster, host).unfinished_restores_file();
-        own.files.get(&path).map_or_else(
-            || Some(UnfinishedRestores::new()),
-            |file| parse_unfinished_restores(&file.text),
-        )
-    });
-    let lists: Vec<UnfinishedRestores> = lists.collect();
+pub(super) fn agree_on_restores(members: &Electorate<'_>) -> UnfinishedRestores {
+    let texts = members.texts_of::<UnfinishedRestores>();
+    let lists: Vec<_> = texts
+        .filter_map(|text| UnfinishedRestores::parse(text.unwrap_or("{}")))
+        .collect();
 
     let mut all = UnfinishedRestores::new();
-    for service in input.cluster.services.keys() {
-        let restore = match electorate.decide(lists.iter().map(|list| list.get(service))) {
+    for service in members.cluster.services.keys() {
+        let restore = match members
+            .majority
+            .decide(lists.iter().map(|list| list.get(service)))
+        {
             Verdict::Agreed(restore) => restore,
             // A needless warning does less harm than partial data that go unnoticed.
             Verdict::Open(restores) => restores.into_iter().flatten().next(),

@@ -2,7 +2,7 @@
 //!
 //! Every host keeps a copy of the cluster's state. A copy may be outdated, ahead of the others after
 //! an interrupted run, or forged by root on that host. So whatever a host says about more than
-//! itself goes through [`Electorate::decide`]:
+//! itself goes through [`Majority::decide`]:
 //!
 //! 1. The hosts of the inventory vote. Hosts that have left it, or were replaced, do not.
 //! 2. A host without the state in question, such as a new host, is not counted.
@@ -15,12 +15,15 @@
 
 use sdtd_facts::{Facts, HostFacts};
 use sdtd_inventory::{Cluster, Host};
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
+use sdtd_model::id::HostName;
+
+use crate::hosts::paths::HostPaths;
+
+use super::files::StateFile;
 
 /// The result of a vote.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verdict<T> {
+pub(super) enum Verdict<T> {
     Agreed(T),
     /// No value has a majority. These are the distinct values, in the order of their first vote.
     Open(Vec<T>),
@@ -28,7 +31,7 @@ pub(crate) enum Verdict<T> {
 
 impl<T> Verdict<T> {
     /// Returns the agreed value.
-    pub(crate) fn agreed(self) -> Option<T> {
+    pub(super) fn agreed(self) -> Option<T> {
         match self {
             Self::Agreed(value) => Some(value),
             Self::Open(_) => None,
@@ -36,7 +39,7 @@ impl<T> Verdict<T> {
     }
 
     /// Returns the agreed value, or the only value that was voted for.
-    pub(crate) fn uncontested(self) -> Option<T> {
+    pub(super) fn uncontested(self) -> Option<T> {
         match self {
             Self::Agreed(value) => Some(value),
             Self::Open(mut values) => values.pop().filter(|_| values.is_empty()),
@@ -44,55 +47,19 @@ impl<T> Verdict<T> {
     }
 }
 
-/// The hosts that count in a vote.
-pub(crate) struct Electorate<'a> {
-    /// The hosts that vote, sorted by name.
-    pub(crate) voters: Vec<(&'a Host, &'a HostFacts)>,
-    /// The number of hosts that are off.
-    absent: usize,
-    /// Whether more than half of the inventory's hosts respond.
-    has_quorum: bool,
+/// The numbers of hosts that decide whether a value has a majority.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Majority {
+    voters: usize,
+    /// The hosts that respond, with or without a vote.
+    pub(super) present: usize,
+    /// The hosts that are off.
+    pub(super) absent: usize,
 }
 
-impl<'a> Electorate<'a> {
-    /// Creates the electorate of those hosts that keep the state in question.
-    pub(crate) fn new(
-        cluster: &'a Cluster,
-        facts: &'a Facts,
-        has_state: impl Fn(&Host, &HostFacts) -> bool,
-    ) -> Self {
-        let mut voters = Vec::new();
-        let (mut present, mut absent) = (0_usize, 0_usize);
-        for (name, host) in cluster.listed_hosts() {
-            match facts.get(name) {
-                _ if cluster.replaced.contains_key(name) => {}
-                Some(own) => {
-                    present += 1;
-                    voters.extend(has_state(host, own).then_some((host, own)));
-                }
-                None => absent += 1,
-            }
-        }
-        voters.sort_by_key(|&(host, _)| &host.name);
-        Self {
-            voters,
-            absent,
-            has_quorum: present > absent,
-        }
-    }
-
-    /// Creates the electorate of the hosts that have a record.
-    pub(crate) fn of_members(cluster: &'a Cluster, facts: &'a Facts) -> Self {
-        Self::new(cluster, facts, |_, own| own.record.is_some())
-    }
-
-    /// Whether any host of the inventory is off.
-    pub(crate) fn has_absent_hosts(&self) -> bool {
-        self.absent > 0
-    }
-
+impl Majority {
     /// Counts at most one vote of each voter. A voter that abstains helps no value to a majority.
-    pub(crate) fn decide<T: PartialEq>(&self, votes: impl IntoIterator<Item = T>) -> Verdict<T> {
+    pub(super) fn decide<T: PartialEq>(self, votes: impl IntoIterator<Item = T>) -> Verdict<T> {
         let mut counts: Vec<(T, usize)> = Vec::new();
         for vote in votes {
             match counts.iter_mut().find(|(value, _)| *value == vote) {
@@ -101,9 +68,13 @@ impl<'a> Electorate<'a> {
             }
         }
 
-        let voters = self.voters.len();
+        let Self {
+            voters,
+            present,
+            absent,
+        } = self;
         let winner = counts.iter().position(|&(_, count)| {
-            count * 2 > voters + self.absent || (count == voters && self.has_quorum)
+            count * 2 > voters + absent || (count == voters && present > absent)
         });
         match winner {
             Some(index) => Verdict::Agreed(counts.swap_remove(index).0),
@@ -112,41 +83,87 @@ impl<'a> Electorate<'a> {
     }
 
     /// Whether the voters agree that a claim is true.
-    pub(crate) fn confirms(&self, votes: impl IntoIterator<Item = bool>) -> bool {
+    pub(super) fn confirms(self, votes: impl IntoIterator<Item = bool>) -> bool {
         self.decide(votes) == Verdict::Agreed(true)
     }
 
     /// Whether the voters agree that a claim is false.
-    pub(crate) fn refutes(&self, votes: impl IntoIterator<Item = bool>) -> bool {
+    pub(super) fn refutes(self, votes: impl IntoIterator<Item = bool>) -> bool {
         self.decide(votes) == Verdict::Agreed(false)
+    }
+}
+
+/// The hosts that count in a vote.
+pub(super) struct Electorate<'a> {
+    pub(super) cluster: &'a Cluster,
+    /// The hosts that vote, sorted by name.
+    pub(super) voters: Vec<(&'a Host, &'a HostFacts)>,
+    pub(super) majority: Majority,
+}
+
+impl<'a> Electorate<'a> {
+    /// Creates the electorate of those hosts that keep the state in question.
+    pub(super) fn new(
+        cluster: &'a Cluster,
+        facts: &'a Facts,
+        has_state: impl Fn(&Host, &HostFacts) -> bool,
+    ) -> Self {
+        let (mut voters, mut majority) = (Vec::new(), Majority::default());
+        for (name, host) in cluster.listed_hosts() {
+            match facts.get(name) {
+                _ if cluster.replaced.contains_key(name) => {}
+                Some(own) => {
+                    majority.present += 1;
+                    voters.extend(has_state(host, own).then_some((host, own)));
+                }
+                None => majority.absent += 1,
+            }
+        }
+        voters.sort_by_key(|&(host, _)| &host.name);
+        majority.voters = voters.len();
+        Self {
+            cluster,
+            voters,
+            majority,
+        }
+    }
+
+    /// Creates the electorate of the hosts that have a record.
+    pub(super) fn of_members(cluster: &'a Cluster, facts: &'a Facts) -> Self {
+        Self::new(cluster, facts, |_, own| own.record.is_some())
+    }
+
+    pub(super) fn names(&self) -> Vec<HostName> {
+        self.voters
+            .iter()
+            .map(|(host, _)| host.name.clone())
+            .collect()
     }
 
     /// Asks each voter for its vote. A voter abstains with `None`.
-    pub(crate) fn poll<T: PartialEq>(
+    pub(super) fn poll<T: PartialEq>(
         &self,
         vote_of: impl Fn(&'a Host, &'a HostFacts) -> Option<T>,
     ) -> Verdict<T> {
         let voters = self.voters.iter();
-        self.decide(voters.filter_map(|&(host, own)| vote_of(host, own)))
-    }
-}
-
-/// Warns if new hosts get the cluster's state from a minority. A cluster that grows looks the same as
-/// a host that has made up a cluster, so only the user can tell.
-pub(crate) fn minority_state_warning(cluster: &Cluster, facts: &Facts) -> Option<Problem> {
-    let members = Electorate::of_members(cluster, facts).voters;
-    let responding = Electorate::new(cluster, facts, |_, _| true).voters;
-    if members.is_empty() || members.len() * 2 >= responding.len() {
-        return None;
+        (self.majority).decide(voters.filter_map(|&(host, own)| vote_of(host, own)))
     }
 
-    let names: Vec<&str> = members.iter().map(|(host, _)| host.name.as_str()).collect();
-    let names = names.join(", ");
-    let cause = format!(
-        "most hosts are new to this cluster, and get its versions, IDs and passwords from {names}"
-    );
-    let help = format!("if you did not deploy it to {names} before, run `sdtd destroy` first");
-    Some(Problem::new(ErrorCode::NoMajority, cause).with_help(help))
+    /// Returns the text of a file on each voter; `None` where it is missing.
+    pub(super) fn texts_of<T: StateFile>(&self) -> impl Iterator<Item = Option<&'a str>> {
+        let voters = self.voters.iter();
+        voters.map(|(host, own)| T::text_on(&HostPaths::new(self.cluster, host), own))
+    }
+
+    /// Returns a file's content on each voter; `None` where it is missing or damaged.
+    pub(super) fn read_files<T: StateFile>(&self) -> Vec<Option<T>> {
+        self.texts_of::<T>().map(|text| T::parse(text?)).collect()
+    }
+
+    /// Returns the content that most voters have in a file.
+    pub(super) fn agree_on_file<T: StateFile + PartialEq>(&self) -> Option<T> {
+        self.majority.decide(self.read_files()).agreed().flatten()
+    }
 }
 
 #[cfg(test)]

@@ -6,17 +6,17 @@
 //! 3. A claim that postpones the alert needs more than half of the responding hosts. Unlike a vote
 //!    on equal values, this also gives an answer while some hosts are behind.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_facts::{Facts, HostFacts};
-use sdtd_inventory::{Cluster, Host};
+use sdtd_model::id::HostName;
 use sdtd_model::units::DAY;
 
-use crate::hosts::majority::Electorate;
-use crate::hosts::paths::HostPaths;
+use super::files::StateFile;
+use super::majority::Electorate;
 
 /// The seconds by which a recorded time may be ahead of the reader's clock.
 const MAX_CLOCK_SKEW_S: u64 = 900;
@@ -80,6 +80,34 @@ impl From<RecordedSchedule> for String {
     }
 }
 
+impl StateFile for RecordedSchedule {
+    const NAME: &str = "backup-schedule";
+
+    fn parse(text: &str) -> Option<Self> {
+        text.parse().ok()
+    }
+
+    fn to_text(&self) -> String {
+        format!("{self}\n")
+    }
+}
+
+/// The Unix time at which the last complete backup of the whole cluster began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LastBackup(pub u64);
+
+impl StateFile for LastBackup {
+    const NAME: &str = "last-backup";
+
+    fn parse(text: &str) -> Option<Self> {
+        text.trim().parse().ok().map(Self)
+    }
+
+    fn to_text(&self) -> String {
+        format!("{}\n", self.0)
+    }
+}
+
 /// What one host remembers of backups, or what the hosts agree on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupRecord {
@@ -94,8 +122,8 @@ impl BackupRecord {
     #[must_use]
     pub fn from_lines(last: &str, schedule: &str) -> Self {
         Self {
-            last: last.trim().parse().ok(),
-            schedule: schedule.parse().ok(),
+            last: LastBackup::parse(last).map(|last| last.0),
+            schedule: RecordedSchedule::parse(schedule),
         }
     }
 
@@ -158,46 +186,32 @@ fn lower_median<T: Copy, K: Ord>(mut values: Vec<T>, key: impl Fn(&T) -> K) -> O
 }
 
 /// The backup records of the responding hosts on which the cluster is deployed.
-pub struct HostBackupRecords<'a> {
-    /// Each host with its record.
-    pub by_host: Vec<(&'a Host, BackupRecord)>,
+#[derive(Debug, Clone, Default)]
+pub struct HostBackupRecords {
+    /// Each host's record.
+    pub by_host: BTreeMap<HostName, BackupRecord>,
     /// The values that most hosts have exactly, and that the other hosts may thus be given.
     pub agreed: BackupRecord,
 }
 
-impl<'a> HostBackupRecords<'a> {
-    /// Reads the records from the hosts' facts.
-    #[must_use]
-    pub fn from_facts(cluster: &'a Cluster, facts: &'a Facts) -> Self {
-        let record_of = |host: &Host, own: &HostFacts| {
-            let paths = HostPaths::new(cluster, host);
-            let text = |path: String| own.files.get(&path).map_or("", |file| file.text.as_str());
-            BackupRecord::from_lines(
-                text(paths.last_backup_file()),
-                text(paths.backup_schedule_file()),
-            )
-        };
-        let electorate = Electorate::of_members(cluster, facts);
-        let voters = electorate.voters.iter();
-        let by_host: Vec<_> = voters
-            .map(|&(host, own)| (host, record_of(host, own)))
-            .collect();
-
-        let records = || by_host.iter().map(|(_, record)| record);
-        let last = electorate.decide(records().map(|record| record.last));
-        let schedule = electorate.decide(records().map(|record| record.schedule));
-        let agreed = BackupRecord {
-            last: last.agreed().flatten(),
-            schedule: schedule.agreed().flatten(),
-        };
-        Self { by_host, agreed }
-    }
-
+impl HostBackupRecords {
     /// Returns what is known of the cluster's backups at the Unix time `now`.
     #[must_use]
     pub fn combine(&self, now: u64) -> BackupRecord {
-        let records: Vec<_> = self.by_host.iter().map(|(_, record)| *record).collect();
-        BackupRecord::combine(&records, now)
+        BackupRecord::combine(&Vec::from_iter(self.by_host.values().copied()), now)
+    }
+}
+
+pub(super) fn agree_on_backups(members: &Electorate<'_>) -> HostBackupRecords {
+    let to_record = |(last, schedule): (Option<LastBackup>, _)| BackupRecord {
+        last: last.map(|last| last.0),
+        schedule,
+    };
+    let records = members.read_files().into_iter().zip(members.read_files());
+    let names = members.names().into_iter();
+    HostBackupRecords {
+        by_host: names.zip(records.map(to_record)).collect(),
+        agreed: to_record((members.agree_on_file(), members.agree_on_file())),
     }
 }
 

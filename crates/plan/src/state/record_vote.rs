@@ -1,37 +1,30 @@
-//! Derives the cluster's state from the hosts' records, and puts it into all of them.
+//! The vote on the hosts' records.
 //!
-//! 1. The hosts vote on each entry of a record that concerns the whole cluster
-//!    (`hosts/majority.rs`). A damaged record has no vote.
-//! 2. The parsed records in the facts get the result, so the planner reads the same from each. The
-//!    files' texts stay as they are: a deploy rewrites those that differ.
-//! 3. A host keeps what it says about itself: its files, units and footprints. That includes a
-//!    service which only this host still has, and which a deploy then removes there.
-//! 4. An interrupted run can leave half of the hosts on either side of one write. Such a tie gets
+//! 1. The hosts vote on each entry that concerns the whole cluster. A damaged record has no vote,
+//!    unless no other one is left: it was then rebuilt from the inventory.
+//! 2. An interrupted run can leave half of the hosts on either side of one write. Such a tie gets
 //!    the value that sets nothing in motion, and the inventory leads on from there.
-//! 5. A tie that no interruption explains is a [`Dispute`]. It stops a deploy and a rollback, but
+//! 3. A tie that no interruption explains is a [`Dispute`]. It stops a deploy and a rollback, but
 //!    neither `stop` nor `destroy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tracing::debug;
-
 use sdtd_catalog::Catalog;
-use sdtd_facts::{Facts, HostAccess, HostRecord, ServiceFootprint};
+use sdtd_facts::{Facts, FixedKey, FixedValues, HostAccess, HostRecord, ServiceFootprint};
 use sdtd_inventory::{Cluster, HostConnection, VersionChoice};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::security::SecurityRecord;
 use sdtd_plan_model::RoleRef;
 
 use crate::desired::damage::has_damaged_record;
-use crate::desired::initialized_data::InitializedData;
 use crate::hosts::current_instances::current_instance;
-use crate::hosts::majority::{Electorate, Verdict};
 use crate::hosts::paths::HostPaths;
-use crate::records::removed_services::{copy_service_entries, is_key_of, shared_footprint};
-use crate::transitions::migrations::earlier_value_key;
+
+use super::majority::{Electorate, Verdict};
+use super::shared::{RecordedPlacement, SharedState};
 
 /// An entry of the records on which the hosts disagree, without a majority for any value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,141 +35,63 @@ pub struct Dispute {
     pub settled_by_finalizing: Option<ServiceName>,
 }
 
-/// The numbers of instances, by instance.
-type RecordedPlacement = BTreeMap<InstanceId, Option<u32>>;
+/// The hosts' records, by host.
+pub(crate) type Records = BTreeMap<HostName, HostRecord>;
 
-/// Returns the replacements that the hosts agree on, from old host to new.
-pub(super) fn agreed_replacements(
-    cluster: &Cluster,
-    facts: &Facts,
-) -> BTreeMap<HostName, HostName> {
-    Ballot::new(cluster, facts).vote_on_map(|record| &record.replaced, |_, _| None)
-}
-
-/// Returns how the hosts agree that a host is reached.
-pub(super) fn agreed_access(
-    cluster: &Cluster,
-    facts: &Facts,
-    host: &HostName,
-) -> Option<HostAccess> {
-    let verdict = Ballot::new(cluster, facts).vote(|record| record.hosts.get(host));
-    verdict.agreed().flatten().cloned()
-}
-
-/// Gives all records the agreed state, and returns that state as a record without a host's own
-/// part; `None` if no host votes. Adds new disputes to `disputes`.
-pub(super) fn agree_on_records(
+/// Returns the state that the records agree on, which is `None` if there are none, and their disputes.
+pub(super) fn vote_on_records(
     cluster: &Cluster,
     catalog: &Catalog,
-    facts: &mut Facts,
-    disputes: &mut Vec<Dispute>,
-) -> Option<HostRecord> {
-    share_kept_services(cluster, facts);
-    let agreed = Ballot::new(cluster, facts).agreed_record(catalog, disputes)?;
-
-    // A replaced host's own record shows which instances it could still start.
-    for (name, host) in facts {
-        if let Some(record) = &mut host.record
-            && !cluster.replaced.contains_key(name)
-        {
-            adopt_agreed_state(cluster, name, record, &agreed);
-        }
+    facts: &Facts,
+    records: &Records,
+) -> (Option<SharedState>, Vec<Dispute>) {
+    let mut electorate = intact_members(cluster, facts);
+    if electorate.voters.is_empty() {
+        electorate = Electorate::of_members(cluster, facts);
     }
-    Some(agreed)
+    let ballot = Ballot {
+        cluster,
+        records: electorate
+            .voters
+            .iter()
+            .map(|(host, _)| &records[&host.name])
+            .collect(),
+        electorate,
+    };
+
+    let mut disputes = Vec::new();
+    let shared = (!ballot.records.is_empty()).then(|| ballot.agreed_state(catalog, &mut disputes));
+    (shared, disputes)
 }
 
-/// Version 1.0.0 did not tell new hosts of removed services with kept data, but did give them the
-/// list of data folders. Such hosts must not outvote those that have the data.
-fn share_kept_services(cluster: &Cluster, facts: &mut Facts) {
-    let ballot = Ballot::new(cluster, facts);
-    let mut kept: BTreeMap<ServiceName, HostRecord> = BTreeMap::new();
-    for record in &ballot.records {
-        for (name, _) in record.services.iter().filter(|(_, own)| own.is_removed) {
-            let mut others = ballot.records.iter();
-            let is_known_to_all = others.all(|other| other.versions.contains_key(name.as_str()));
-            let mut others = ballot.records.iter();
-            if !is_known_to_all && !others.any(|other| other.has_deployed(name.as_str())) {
-                kept.entry(name.clone())
-                    .or_insert_with(|| (*record).clone());
-            }
-        }
-    }
-    if kept.is_empty() {
-        return;
-    }
-
-    let data = InitializedData::from_hosts(cluster, facts);
-    kept.retain(|name, _| data.without_service(name) != data);
-    for (name, source) in &kept {
-        for record in facts.values_mut().filter_map(|host| host.record.as_mut()) {
-            if record.versions.contains_key(name.as_str()) {
-                continue;
-            }
-            copy_service_entries(name, source, record);
-            let placed = source
-                .placement
-                .iter()
-                .filter(|(id, _)| &id.service == name);
-            Arc::make_mut(&mut record.placement).extend(placed.map(|(id, n)| (id.clone(), *n)));
-            let footprint = shared_footprint(&source.services[name]);
-            record.services.insert(name.clone(), footprint);
-        }
-    }
+pub(super) fn intact_members<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Electorate<'a> {
+    Electorate::new(cluster, facts, |_, own| {
+        own.record.is_some() && !has_damaged_record(own)
+    })
 }
 
-/// Replaces all that a host's record says about the whole cluster.
-fn adopt_agreed_state(
-    cluster: &Cluster,
-    host: &HostName,
-    record: &mut HostRecord,
-    agreed: &HostRecord,
-) {
-    let own = std::mem::replace(record, agreed.clone());
-    if own.placement != agreed.placement || own.versions != agreed.versions {
-        debug!(%host, "a host's instances or versions are outvoted");
-    }
-
-    for name in service_names(&own.versions) {
-        if !agreed.versions.contains_key(name.as_str()) && !cluster.services.contains_key(&name) {
-            copy_service_entries(&name, &own, record);
-            let placed = own.placement.iter();
-            let here = placed.filter(|(id, _)| id.service == name && &id.host == host);
-            Arc::make_mut(&mut record.placement).extend(here.map(|(id, n)| (id.clone(), *n)));
-        }
-    }
-
-    // A host without the footprint of a service that has left has nothing to uninstall.
-    for (name, footprint) in &mut record.services {
-        footprint.is_removed |= !cluster.services.contains_key(name);
-    }
-    for (name, mut footprint) in own.services {
-        match agreed.services.get(&name) {
-            Some(shared) => {
-                footprint.needs.clone_from(&shared.needs);
-                footprint.roles.clone_from(&shared.roles);
-                footprint.external.clone_from(&shared.external);
-                // Each host says for itself whether it still has a service that has left.
-                if cluster.services.contains_key(&name) {
-                    footprint.is_removed = shared.is_removed;
-                }
-            }
-            None => footprint.external.clear(),
-        }
-        record.services.insert(name, footprint);
-    }
-
-    record.format = own.format;
-    record.cluster = own.cluster;
-    record.host = own.host;
-    record.release = own.release;
-    record.owns = own.owns;
-    record.data = own.data;
-    record.units = own.units;
-    record.ports = own.ports;
-    record.renamed = own.renamed;
+/// Returns each version that the records agree on, or that is the only one that they have.
+///
+/// These decide the versions that the inventory leaves open, which in turn break the other ties.
+pub(super) fn find_undisputed_versions(
+    members: &Electorate<'_>,
+    records: &Records,
+) -> BTreeMap<String, String> {
+    let names: BTreeSet<&String> = records
+        .values()
+        .flat_map(|one| one.versions.keys())
+        .collect();
+    let versions = names.into_iter().filter_map(|name| {
+        let version = match members.poll(|host, _| Some(records[&host.name].versions.get(name))) {
+            Verdict::Agreed(version) => version,
+            Verdict::Open(all) => Verdict::Open(all.into_iter().flatten().collect()).uncontested(),
+        };
+        Some((name.clone(), version?.clone()))
+    });
+    versions.collect()
 }
 
-/// The intact records of the hosts that vote.
+/// The records of the hosts that vote.
 struct Ballot<'a> {
     cluster: &'a Cluster,
     electorate: Electorate<'a>,
@@ -185,22 +100,9 @@ struct Ballot<'a> {
 }
 
 impl<'a> Ballot<'a> {
-    fn new(cluster: &'a Cluster, facts: &'a Facts) -> Self {
-        let electorate = Electorate::new(cluster, facts, |_, own| {
-            own.record.is_some() && !has_damaged_record(own)
-        });
-        let voters = electorate.voters.iter();
-        let records = voters.filter_map(|&(_, own)| own.record.as_ref()).collect();
-        Self {
-            cluster,
-            electorate,
-            records,
-        }
-    }
-
     fn vote<T: PartialEq>(&self, vote_of: impl Fn(&'a HostRecord) -> T) -> Verdict<T> {
         let votes = self.records.iter().map(|&record| vote_of(record));
-        self.electorate.decide(votes)
+        self.electorate.majority.decide(votes)
     }
 
     /// Votes on each key of a map. `break_tie` gets the candidates of an open vote, in which `None`
@@ -238,18 +140,16 @@ impl<'a> Ballot<'a> {
         let mut items: BTreeSet<&T> = sets.iter().flatten().copied().collect();
         items.retain(|item| {
             let votes = sets.iter().map(|set| set.contains(item));
-            self.electorate.confirms(votes)
+            self.electorate.majority.confirms(votes)
         });
         items.into_iter().cloned().collect()
     }
 
-    /// Every field is named here, so that a new field of the record does not compile without a rule.
-    fn agreed_record(&self, catalog: &Catalog, disputes: &mut Vec<Dispute>) -> Option<HostRecord> {
-        let first = *self.records.first()?;
+    fn agreed_state(&self, catalog: &Catalog, disputes: &mut Vec<Dispute>) -> SharedState {
         let placement = self.agreed_placement(disputes);
         let (versions, finalized) = self.agreed_versions(catalog, &placement, disputes);
 
-        Some(HostRecord {
+        SharedState {
             numbers: self.agreed_numbers(&placement),
             fixed: Arc::new(self.agreed_fixed_values(&versions, disputes)),
             services: self.agreed_footprints(&versions),
@@ -263,17 +163,7 @@ impl<'a> Ballot<'a> {
             missed_relocation: self.vote_on_items(|record| &record.missed_relocation),
             replaced: self.vote_on_map(|record| &record.replaced, |_, _| None),
             topics: self.vote_on_items(|record| &record.topics),
-
-            format: first.format,
-            cluster: self.cluster.name.to_string(),
-            host: first.host.clone(),
-            release: String::new(),
-            owns: BTreeSet::new(),
-            data: BTreeSet::new(),
-            units: BTreeSet::new(),
-            ports: BTreeSet::new(),
-            renamed: self.cluster.renamed.clone(),
-        })
+        }
     }
 
     /// An instance that only half of the records have is not yet started, or already removed.
@@ -308,7 +198,7 @@ impl<'a> Ballot<'a> {
                 // While a host is off, a voter may have missed a change, and no member with data
                 // can leave because of a false claim.
                 if exists
-                    && !self.electorate.has_absent_hosts()
+                    && self.electorate.majority.absent == 0
                     && cluster.services.contains_key(&id.service)
                 {
                     self.add_dispute(&format!("whether {id} exists"), None, disputes);
@@ -404,24 +294,24 @@ impl<'a> Ballot<'a> {
         &self,
         versions: &BTreeMap<String, String>,
         disputes: &mut Vec<Dispute>,
-    ) -> BTreeMap<String, String> {
+    ) -> FixedValues {
         if let Verdict::Agreed(whole) = self.vote(|record| &*record.fixed) {
             return whole.clone();
         }
 
-        let suffix = earlier_value_key("");
         let keys = self.records.iter().flat_map(|one| one.fixed.keys());
-        let keys: BTreeSet<&String> = keys.filter(|key| !key.ends_with(&suffix)).collect();
+        let keys = keys.filter(|key| !matches!(key, FixedKey::EarlierSetting(..)));
         let mut fixed = BTreeMap::new();
-        for key in keys {
-            let earlier_key = earlier_value_key(key);
+        for key in keys.collect::<BTreeSet<_>>() {
+            let earlier_key = key.earlier();
             let vote_of = |record: &'a HostRecord| {
-                Some((record.fixed.get(key)?, record.fixed.get(&earlier_key)))
+                let earlier = earlier_key.as_ref().and_then(|key| record.fixed.get(key));
+                Some((record.fixed.get(key)?, earlier))
             };
             let pair = match self.vote(vote_of) {
                 Verdict::Agreed(pair) => pair,
                 Verdict::Open(candidates) => {
-                    if !service_names(versions).any(|name| is_key_of(key, &name)) {
+                    if !versions.contains_key(key.service().as_str()) {
                         continue;
                     }
                     let pairs: Vec<_> = candidates.into_iter().flatten().collect();
@@ -434,18 +324,17 @@ impl<'a> Ballot<'a> {
             };
             if let Some((value, earlier)) = pair {
                 fixed.insert(key.clone(), value.clone());
-                fixed.extend(earlier.map(|value| (earlier_key.clone(), value.clone())));
+                fixed.extend(earlier_key.clone().zip(earlier.cloned()));
             }
         }
         fixed
     }
 
-    /// Returns the record of the host that a key `<instance> <name>` is about.
-    fn record_of_owner(&self, key: &str) -> Option<&'a HostRecord> {
-        let id: InstanceId = key.split_once(' ')?.0.parse().ok()?;
+    /// Returns the record of the host that has the instance which a key is about.
+    fn record_of_owner(&self, key: &FixedKey) -> Option<&'a HostRecord> {
+        let id = key.instance()?;
         let mut voters = self.electorate.voters.iter();
-        let &(_, own) = voters.find(|(host, _)| host.name == id.host)?;
-        own.record.as_ref()
+        Some(self.records[voters.position(|(host, _)| host.name == id.host)?])
     }
 
     fn agreed_security(&self, disputes: &mut Vec<Dispute>) -> SecurityRecord {
@@ -560,7 +449,7 @@ impl<'a> Ballot<'a> {
             help += &format!(
                 "if `sdtd upgrade {service} --finalize` was interrupted, run it again. Otherwise "
             );
-        } else if self.electorate.has_absent_hosts() {
+        } else if self.electorate.majority.absent > 0 {
             help += "bring back the hosts that are off. Or ";
         }
         help += &format!(
@@ -569,17 +458,16 @@ impl<'a> Ballot<'a> {
             self.cluster.name
         );
 
-        let dispute = Dispute {
+        disputes.push(Dispute {
             problem: Problem::new(ErrorCode::NoMajority, cause).with_help(help),
             settled_by_finalizing: settled_by_finalizing.cloned(),
-        };
-        if !disputes.contains(&dispute) {
-            disputes.push(dispute);
-        }
+        });
     }
 }
 
-fn service_names(versions: &BTreeMap<String, String>) -> impl Iterator<Item = ServiceName> {
+pub(super) fn service_names(
+    versions: &BTreeMap<String, String>,
+) -> impl Iterator<Item = ServiceName> {
     versions.keys().filter_map(|name| name.parse().ok())
 }
 
