@@ -7,6 +7,7 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::report::OutputError;
 use sdtd_backup::RestoreError;
 use sdtd_host::lock::LockError;
 use sdtd_model::error_code::ErrorCode;
@@ -107,6 +108,12 @@ impl fmt::Display for CommandFailure {
 impl Error for CommandFailure {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         Some(self.source.as_deref()?)
+    }
+}
+
+impl From<OutputError> for CommandFailure {
+    fn from(error: OutputError) -> Self {
+        Self::from_error(FailureKind::Failed, ErrorCode::OutputFailed, error)
     }
 }
 

@@ -3,8 +3,6 @@
 use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::PlanError;
-use sdtd_run::RunError;
 
 /// The result of a whole command.
 pub type CommandResult = Result<(), CommandError>;
@@ -43,33 +41,9 @@ impl CommandError {
     }
 }
 
-impl From<CommandFailure> for CommandError {
-    fn from(failure: CommandFailure) -> Self {
-        Self::Failed(failure)
-    }
-}
-
-impl From<RunError> for CommandError {
-    fn from(error: RunError) -> Self {
-        Self::Failed(error.into())
-    }
-}
-
-impl From<PlanError> for CommandError {
-    fn from(error: PlanError) -> Self {
-        Self::Failed(error.into())
-    }
-}
-
-impl From<Problem> for CommandError {
-    fn from(problem: Problem) -> Self {
-        Self::Failed(problem.into())
-    }
-}
-
-impl From<anyhow::Error> for CommandError {
-    fn from(error: anyhow::Error) -> Self {
-        Self::Failed(error.into())
+impl<T: Into<CommandFailure>> From<T> for CommandError {
+    fn from(failure: T) -> Self {
+        Self::Failed(failure.into())
     }
 }
 

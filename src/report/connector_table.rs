@@ -1,7 +1,6 @@
 //! The connectors in `sdtd status`.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use serde::Serialize;
 
@@ -10,6 +9,7 @@ use sdtd_model::id::HostName;
 use sdtd_monitor::{Finding, FindingKind};
 use sdtd_plan_model::ConnectorsByService;
 
+use super::output::OutputResult;
 use super::{Output, remove_control_characters};
 
 /// A connector, as a row of the table or in JSON.
@@ -82,7 +82,7 @@ pub fn connector_rows(
 ///
 /// # Errors
 /// The I/O error if the output can't be written.
-pub fn write_connector_table(out: &mut Output, rows: &[ConnectorRow]) -> io::Result<()> {
+pub fn write_connector_table(out: &mut Output, rows: &[ConnectorRow]) -> OutputResult {
     let cells = rows.iter().map(|row| {
         vec![
             remove_control_characters(&row.connector),

@@ -27,6 +27,7 @@ use sdtd_model::secret::SECRET_MASK;
 
 use super::Reporter;
 use super::debug_log_file::{DebugLogFile, debug_log_path, remove_old_debug_logs};
+use super::output::OutputResult;
 use super::run_log::RunLog;
 use super::secret_mask::SecretMask;
 use super::style::remove_control_characters;
@@ -259,7 +260,7 @@ impl DebugLogReporter {
 }
 
 impl Reporter for DebugLogReporter {
-    fn on_event(&mut self, event: &Event) -> io::Result<()> {
+    fn on_event(&mut self, event: &Event) -> OutputResult {
         if let EventKind::RunStarted { run, .. } = &event.kind
             && let Err(error) = self.open_file(run)
         {
@@ -267,7 +268,9 @@ impl Reporter for DebugLogReporter {
         }
 
         if is_worth_logging(&event.kind) {
-            let json = SecretMask::default().event_to_json(event)?;
+            let json = SecretMask::default()
+                .event_to_json(event)
+                .map_err(io::Error::from)?;
             debug!(target: "sdtd::event", "{json}");
         }
         Ok(())

@@ -1,7 +1,5 @@
 //! The table of jobs in `sdtd jobs list` and `sdtd status`.
 
-use std::io;
-
 use serde::Serialize;
 
 use sdtd_inventory::Cluster;
@@ -11,6 +9,7 @@ use sdtd_model::text_for_people::group_digits;
 use sdtd_plan_model::{JobFlow, JobState, JobsByEngine, ObservedJob, RolloutPhase};
 
 use super::output::Output;
+use super::output::OutputResult;
 use super::style::remove_control_characters;
 
 /// A job, as a row of the table or in JSON.
@@ -131,7 +130,7 @@ pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
 ///
 /// # Errors
 /// The I/O error if the output can't be written.
-pub fn write_job_table(out: &mut Output, rows: &[JobRow]) -> io::Result<()> {
+pub fn write_job_table(out: &mut Output, rows: &[JobRow]) -> OutputResult {
     let figure =
         |count: Option<u64>| count.map_or_else(|| "?".to_owned(), |count| group_digits(count, ","));
     let cells = rows.iter().map(|row| {

@@ -4,6 +4,7 @@ use std::io;
 
 use sdtd_model::event::Event;
 
+use super::output::OutputResult;
 use super::{Output, Reporter};
 
 /// Writes each event as a line of JSON.
@@ -21,8 +22,12 @@ impl JsonReporter {
 }
 
 impl Reporter for JsonReporter {
-    fn on_event(&mut self, event: &Event) -> io::Result<()> {
-        let line = self.output.secret_mask().event_to_json(event)?;
+    fn on_event(&mut self, event: &Event) -> OutputResult {
+        let line = self
+            .output
+            .secret_mask()
+            .event_to_json(event)
+            .map_err(io::Error::from)?;
         self.output.write_unmasked_json(&line)
     }
 }

@@ -44,8 +44,6 @@ pub mod top_screen;
 mod top_view;
 mod wrap;
 
-use std::io;
-
 pub use ask::{
     ANSWERS_VARIABLE, Question, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
     can_ask_secret, can_confirm, is_answered_by_program, print_failure, print_note,
@@ -58,7 +56,7 @@ pub use error_text::{error_explanation, error_reference};
 pub use event_formatter::Verbosity;
 pub use json::JsonReporter;
 pub use message_printer::{MessagePrinter, PrinterOptions};
-pub use output::{CapturedOutput, Output, standard_output};
+pub use output::{CapturedOutput, Output, OutputError, OutputResult, standard_output};
 pub use passthrough::{RawMode, StandardStreams, TerminalFilter};
 pub use past_run::{PastRun, RunState, summarize_run};
 pub use plain::PlainReporter;
@@ -82,5 +80,5 @@ pub trait Reporter {
     ///
     /// # Errors
     /// When it cannot be written.
-    fn on_event(&mut self, event: &Event) -> io::Result<()>;
+    fn on_event(&mut self, event: &Event) -> OutputResult;
 }

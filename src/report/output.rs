@@ -20,6 +20,14 @@ use super::style::{self, StatusMark};
 use super::table::{format_table, format_table_within};
 use super::wrap::{terminal_width, wrap_text};
 
+/// A failure to write the output. Unlike any other I/O error, `?` makes a command's failure of it.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct OutputError(#[from] io::Error);
+
+/// The result of writing to an [`Output`].
+pub type OutputResult = Result<(), OutputError>;
+
 /// A text output, such as standard output. It masks secrets, escapes control characters, and
 /// removes colors where they are not supported.
 ///
@@ -109,7 +117,7 @@ impl Output {
     }
 
     /// Writes a text and a line break. Secrets are masked.
-    pub fn write_line(&mut self, text: &str) -> io::Result<()> {
+    pub fn write_line(&mut self, text: &str) -> OutputResult {
         let formatted = self.format_text(text);
         self.write_raw(&format!("{formatted}\n"))
     }
@@ -120,7 +128,7 @@ impl Output {
     }
 
     /// Writes a text for people and a line break. On a terminal, long lines wrap between words.
-    pub fn write_wrapped(&mut self, text: &str) -> io::Result<()> {
+    pub fn write_wrapped(&mut self, text: &str) -> OutputResult {
         // Secrets are masked first: one that is split over two lines would not be found.
         let wrapped = wrap_text(&self.format_text(text), self.width());
         self.write_raw(&format!("{wrapped}\n"))
@@ -128,7 +136,7 @@ impl Output {
 
     /// Writes several lines for people at once, as [`Output::write_wrapped`]; nothing if there are
     /// none.
-    pub fn write_lines(&mut self, lines: &[String]) -> io::Result<()> {
+    pub fn write_lines(&mut self, lines: &[String]) -> OutputResult {
         if lines.is_empty() {
             Ok(())
         } else {
@@ -137,28 +145,28 @@ impl Output {
     }
 
     /// Writes a document as indented JSON, with secrets masked.
-    pub fn write_json(&mut self, document: &impl Serialize) -> io::Result<()> {
-        let mut value = serde_json::to_value(document)?;
+    pub fn write_json(&mut self, document: &impl Serialize) -> OutputResult {
+        let mut value = serde_json::to_value(document).map_err(io::Error::from)?;
         self.secrets.mask_value(&mut value);
-        let text = serde_json::to_string_pretty(&value)?;
+        let text = serde_json::to_string_pretty(&value).map_err(io::Error::from)?;
         self.write_unmasked_json(&text)
     }
 
     /// Writes a document as one line of JSON, with secrets masked.
-    pub fn write_json_line(&mut self, document: &impl Serialize) -> io::Result<()> {
-        let mut value = serde_json::to_value(document)?;
+    pub fn write_json_line(&mut self, document: &impl Serialize) -> OutputResult {
+        let mut value = serde_json::to_value(document).map_err(io::Error::from)?;
         self.secrets.mask_value(&mut value);
         self.write_unmasked_json(&value.to_string())
     }
 
     /// Writes a text of JSON and a line break, without masking.
-    pub(crate) fn write_unmasked_json(&mut self, json: &str) -> io::Result<()> {
+    pub(crate) fn write_unmasked_json(&mut self, json: &str) -> OutputResult {
         self.write_raw(&(escape_json_controls(json) + "\n"))
     }
 
     /// Writes a text without masking, such as a password that the user has asked for. A pipe or a
     /// file gets exactly this text; a terminal gets its control characters as escapes.
-    pub(crate) fn write_unmasked(&mut self, text: &str) -> io::Result<()> {
+    pub(crate) fn write_unmasked(&mut self, text: &str) -> OutputResult {
         if self.is_stdout && io::stdout().is_terminal() {
             return self.write_raw(&escape_control_characters(text));
         }
@@ -166,13 +174,13 @@ impl Output {
     }
 
     /// Clears the screen if the output has colors, and writes a line break.
-    pub fn clear_screen(&mut self) -> io::Result<()> {
+    pub fn clear_screen(&mut self) -> OutputResult {
         self.write_raw(if self.colour { "\x1b[2J\x1b[H\n" } else { "\n" })
     }
 
     /// Writes a host's or instance's output as `NAME | LINE`, with the name padded and control
     /// characters removed.
-    pub fn write_named_line(&mut self, who: &str, width: usize, line: &str) -> io::Result<()> {
+    pub fn write_named_line(&mut self, who: &str, width: usize, line: &str) -> OutputResult {
         let who = style::faint(&format!("{} |", style::pad_right(who, width)));
         self.write_line(&format!("{who} {}", style::remove_control_characters(line)))
     }
@@ -185,7 +193,7 @@ impl Output {
         what: &str,
         width: usize,
         found: &str,
-    ) -> io::Result<()> {
+    ) -> OutputResult {
         let what = style::pad_right(&style::remove_control_characters(what), width);
         self.write_wrapped(&format!(
             "{} {what}  {}",
@@ -195,7 +203,7 @@ impl Output {
     }
 
     /// Writes a table with aligned columns and a bold header.
-    pub fn write_table(&mut self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
+    pub fn write_table(&mut self, headers: &[&str], rows: &[Vec<String>]) -> OutputResult {
         let Some(width) = self.width() else {
             return self.write_line(&format_table(headers, rows));
         };
@@ -213,14 +221,14 @@ impl Output {
     }
 
     /// Writes a diff, with its added and removed lines in color.
-    pub fn write_diff(&mut self, diff: &str) -> io::Result<()> {
+    pub fn write_diff(&mut self, diff: &str) -> OutputResult {
         let lines: Vec<_> = diff.lines().map(color_diff_line).collect();
         self.write_lines(&lines)
     }
 
     /// Writes a problem as a warning: its cause and error code, then its log lines and help,
     /// indented.
-    pub fn write_note(&mut self, note: &Problem) -> io::Result<()> {
+    pub fn write_note(&mut self, note: &Problem) -> OutputResult {
         let text = format!("{}{}", note.cause, code_suffix(note.code));
         self.write_check(StatusMark::Warning, &text, 0, "")?;
 
@@ -237,7 +245,7 @@ impl Output {
 
     /// Writes and flushes a text that is encoded already; a closed pipe is no error, and makes later
     /// writes do nothing.
-    fn write_raw(&mut self, text: &str) -> io::Result<()> {
+    fn write_raw(&mut self, text: &str) -> OutputResult {
         if self.closed {
             return Ok(());
         }
@@ -250,7 +258,7 @@ impl Output {
                 self.closed = true;
                 Ok(())
             }
-            other => other,
+            other => Ok(other?),
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Plain lines for pipes, files and continuous integration: append-only, without redrawing.
 
-use std::io;
-
 use sdtd_model::event::Event;
 
 use super::event_formatter::{EventFormatter, OutputLayout};
+use super::output::OutputResult;
 use super::{Output, Reporter, Verbosity};
 
 /// Writes the events of a run as plain lines, for pipes and files.
@@ -26,7 +25,7 @@ impl PlainReporter {
 }
 
 impl Reporter for PlainReporter {
-    fn on_event(&mut self, event: &Event) -> io::Result<()> {
+    fn on_event(&mut self, event: &Event) -> OutputResult {
         let lines = self.formatter.format_event(event);
         self.output.write_lines(&lines)
     }

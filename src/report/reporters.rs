@@ -1,12 +1,12 @@
 //! Passes the events of a run to all its reporters.
 
-use std::io;
 use std::path::PathBuf;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Event, EventKind, Problem, SCHEMA_VERSION};
 
 use super::debug_log::{DebugLogReporter, is_debug_log_on_terminal};
+use super::output::OutputResult;
 use super::{
     JsonReporter, Output, PlainReporter, Reporter, RunLog, SecretMask, TerminalReporter,
     TerminalScreen, Verbosity,
@@ -96,7 +96,7 @@ impl Reporters {
     }
 
     /// Passes an event to all reporters. Drops those that fail, and returns the last error.
-    fn report_to_all(&mut self, event: &Event) -> io::Result<()> {
+    fn report_to_all(&mut self, event: &Event) -> OutputResult {
         let mut result = Ok(());
         self.sinks.retain_mut(|sink| match sink.on_event(event) {
             Ok(()) => true,
@@ -112,7 +112,7 @@ impl Reporters {
 impl Reporter for Reporters {
     /// Passes an event to all reporters. If one fails, drops it, warns the others, and returns its
     /// error.
-    fn on_event(&mut self, event: &Event) -> io::Result<()> {
+    fn on_event(&mut self, event: &Event) -> OutputResult {
         let result = self.report_to_all(event);
         if let Err(error) = &result {
             let text = format!("output of this run can't be written any more: {error}");

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use sdtd_model::event::{Event, EventKind};
 
+use super::output::OutputResult;
 use super::{Reporter, SecretMask};
 
 /// The minimum time between two logged progress events of a transfer.
@@ -139,7 +140,7 @@ fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
 }
 
 impl Reporter for RunLog {
-    fn on_event(&mut self, event: &Event) -> io::Result<()> {
+    fn on_event(&mut self, event: &Event) -> OutputResult {
         if self.is_too_frequent(event) {
             return Ok(());
         }
@@ -148,9 +149,9 @@ impl Reporter for RunLog {
                 self.open_file(run)?;
                 self.write_event(event)?;
                 let early = std::mem::take(&mut self.early);
-                early.iter().try_for_each(|event| self.write_event(event))
+                Ok(early.iter().try_for_each(|event| self.write_event(event))?)
             }
-            (_, true) => self.write_event(event),
+            (_, true) => Ok(self.write_event(event)?),
             (_, false) => {
                 self.early.push(event.clone());
                 Ok(())
@@ -216,6 +217,6 @@ pub fn list_logs(state: &Path) -> io::Result<Vec<PathBuf>> {
 ///
 /// # Errors
 /// When the reporter cannot write.
-pub fn replay(events: &[Event], reporter: &mut dyn Reporter) -> io::Result<()> {
+pub fn replay(events: &[Event], reporter: &mut dyn Reporter) -> OutputResult {
     events.iter().try_for_each(|event| reporter.on_event(event))
 }

@@ -1,7 +1,5 @@
 //! What `sdtd status` prints: a sentence, tables and notes, or one JSON document.
 
-use std::io;
-
 use serde::Serialize;
 
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
@@ -19,6 +17,7 @@ use sdtd_run::verify::client_address;
 
 use super::connector_table::{ConnectorRow, connector_rows, write_connector_table};
 use super::job_table::{JobRow, job_rows, write_job_table};
+use super::output::OutputResult;
 use super::{Output, format_duration};
 
 /// One look at a cluster, and the findings in it.
@@ -144,7 +143,7 @@ impl StatusReport<'_> {
     ///
     /// # Errors
     /// The I/O error if the output can't be written.
-    pub fn write_text(&self, out: &mut Output, names_newer_versions: bool) -> io::Result<()> {
+    pub fn write_text(&self, out: &mut Output, names_newer_versions: bool) -> OutputResult {
         out.write_wrapped(&summarize(
             self.view.cluster.as_str(),
             self.snapshot,
@@ -190,7 +189,7 @@ impl StatusReport<'_> {
     ///
     /// # Errors
     /// The I/O error if the output can't be written.
-    pub fn write_json(&self, out: &mut Output) -> io::Result<()> {
+    pub fn write_json(&self, out: &mut Output) -> OutputResult {
         let unread = DeploymentState::default();
         let state = self.snapshot.state.known().unwrap_or(&unread);
         let causes =

@@ -82,7 +82,7 @@ pub(crate) async fn show_until_quit(
     let mut view = TopView::default();
     let mut snapshot = collector.snapshot();
     let mut tracker = FindingTracker::default();
-    while !stop.is_requested() {
+    while !stop.is_cancelled() {
         tokio::select! {
             _ = timer.tick() => snapshot = collector.snapshot(),
             _ = terminated.recv() => break,

@@ -205,7 +205,7 @@ async fn a_run_retries_if_nobody_got_a_majority() {
 async fn a_run_that_waits_for_the_lock_ends_when_it_is_interrupted() {
     let fixture = three_hosts();
     fixture.hold(&["h1", "h2", "h3"], &remote_owner(), 0);
-    fixture.stop.request();
+    fixture.stop.cancel();
     let wait = LockWait {
         timeout: Duration::from_secs(10),
         stop: &fixture.stop,
@@ -242,7 +242,7 @@ async fn unlock_breaks_the_lock_of_any_owner() {
 /// Waits until the run is asked to stop. The lock is renewed every twenty seconds.
 async fn wait_for_stop(stop: &StopSignal) {
     let until = std::time::Instant::now() + Duration::from_secs(60);
-    while !stop.is_requested() && std::time::Instant::now() < until {
+    while !stop.is_cancelled() && std::time::Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

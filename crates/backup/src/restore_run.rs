@@ -387,7 +387,7 @@ impl RestoreRun<'_> {
             if dump.is_all_skipped() {
                 continue;
             }
-            if session.stop.is_requested() {
+            if session.stop.is_cancelled() {
                 all_problems.extend(interruption().to_problems());
                 return Err(RunError::Interrupted(all_problems).into());
             }

@@ -263,7 +263,7 @@ pub(crate) async fn unless_interrupted<T>(
 ) -> Result<T, RunError> {
     tokio::select! {
         result = Box::pin(work) => Ok(result?),
-        () = session.stop.wait_until_requested() => Err(interruption()),
+        () = session.stop.cancelled() => Err(interruption()),
     }
 }
 

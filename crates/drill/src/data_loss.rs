@@ -7,8 +7,6 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use sdtd_driver::PartitionInfo;
 use sdtd_driver::drill::{LoadVerdict, ReadPass};
 use sdtd_model::error_code::ErrorCode;
@@ -18,6 +16,7 @@ use sdtd_plan_model::{InstanceView, RoleRef};
 use sdtd_run::verify::Prober;
 
 use super::drill_context::DrillContext;
+use super::drill_context::has_time_after;
 use super::drill_host::HostFault;
 use super::drill_spec::{DrillSpec, FaultSpec};
 use super::load_process::LoadProcess;
@@ -187,22 +186,20 @@ impl<'a> DataLossDrill<'a> {
         what: &str,
         holds: impl Fn(&PartitionInfo) -> bool,
     ) -> Result<(), Problem> {
-        let began = Instant::now();
+        let deadline = self.context.deadline(STEP_TIMEOUT);
         loop {
             let found = fetch_partitions(self.context, by, self.topic).await;
             if found.is_some_and(|all| !all.is_empty() && all.iter().all(&holds)) {
                 self.context.report_progress(self.drill, "fault", what);
                 return Ok(());
             }
-            self.context.check_not_interrupted()?;
-            if began.elapsed() > STEP_TIMEOUT {
+            if !has_time_after(&deadline, POLL_INTERVAL).await? {
                 let cause = format!(
                     "this did not happen within {} s: {what}",
-                    STEP_TIMEOUT.as_secs()
+                    deadline.limit_s()
                 );
                 return Err(Problem::new(ErrorCode::FaultFailed, cause));
             }
-            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -15,6 +15,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::{HostName, ServiceName};
+use sdtd_model::{Deadline, WaitEnd};
 use sdtd_run::verify::Prober;
 
 use super::drill_host::DrillHost;
@@ -86,10 +87,16 @@ impl DrillContext {
 
     /// Fails if the user has interrupted the run, or if the cluster's lock was lost.
     pub(super) fn check_not_interrupted(&self) -> Result<(), Problem> {
-        if self.stop.is_requested() {
-            return Err(Problem::new(ErrorCode::Interrupted, "interrupted"));
+        if self.stop.is_cancelled() {
+            Err(interruption())
+        } else {
+            Ok(())
         }
-        Ok(())
+    }
+
+    /// Begins a wait that `--patience` lengthens.
+    pub(super) fn deadline(&self, usual: Duration) -> Deadline {
+        Deadline::after(usual * self.prober.patience).or_until(&self.stop)
     }
 
     /// Emits an event for the user that the part `what` of a drill has succeeded, with a detail.
@@ -150,4 +157,16 @@ impl DrillContext {
         }
         Ok(had_fault)
     }
+}
+
+/// Pauses, and returns whether there is time for another look. Fails if the run is interrupted.
+pub(super) async fn has_time_after(deadline: &Deadline, pause: Duration) -> Result<bool, Problem> {
+    match deadline.pause(pause).await {
+        Err(WaitEnd::Stopped) => Err(interruption()),
+        paused => Ok(paused.is_ok()),
+    }
+}
+
+fn interruption() -> Problem {
+    Problem::new(ErrorCode::Interrupted, "interrupted")
 }

@@ -465,7 +465,7 @@ impl DrillRun<'_> {
                 self.report.ended = DrillOutcome::Good;
             }
             // An interrupted drill leaves nothing worth inspecting either.
-            if self.report.ended == DrillOutcome::Good || context.stop.is_requested() {
+            if self.report.ended == DrillOutcome::Good || context.stop.is_cancelled() {
                 remove_local_files(&self.report.record);
                 self.delete_topic().await;
             }

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::event_sink::EventSink;
@@ -14,6 +12,7 @@ use sdtd_plan::RoleMetrics;
 use sdtd_run::verify::run_checks;
 
 use super::drill_context::DrillContext;
+use super::drill_context::has_time_after;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many findings an error message lists.
@@ -24,25 +23,23 @@ const MAX_LISTED_FINDINGS: usize = 3;
 /// # Errors
 /// `ClusterNotHealthy`, with the findings, after `within`; or `Interrupted`.
 pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Result<(), Problem> {
-    let began = Instant::now();
+    let deadline = context.deadline(within);
     loop {
         let findings = list_obstacles(context).await;
         if findings.is_empty() {
             return Ok(());
         }
 
-        context.check_not_interrupted()?;
-        if began.elapsed() > within {
+        if !has_time_after(&deadline, POLL_INTERVAL).await? {
             let notes = findings.iter().flat_map(Finding::to_problems);
             let cause = format!(
                 "the cluster is not healthy after {} s: {}",
-                within.as_secs(),
+                deadline.limit_s(),
                 join_first(notes.map(|note| note.cause), MAX_LISTED_FINDINGS, "; ")
             );
             return Err(Problem::new(ErrorCode::ClusterNotHealthy, cause)
                 .with_help("`sdtd status` and `sdtd verify` show what is wrong"));
         }
-        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::process::Child;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::debug;
 
 use sdtd_driver::PartitionInfo;
@@ -14,6 +14,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
 use super::drill_context::DrillContext;
+use super::drill_context::has_time_after;
 use super::drill_spec::DrillSpec;
 use super::killed_restart::{HostKeepAlive, run_again};
 use super::proof::KilledMove;
@@ -80,9 +81,9 @@ async fn wait_until_moving(
     before: &[PartitionInfo],
     child: &mut Child,
 ) -> Result<bool, Problem> {
-    let since = Instant::now();
-    let mut awake = HostKeepAlive(since);
-    while since.elapsed() < MOVE_START_TIMEOUT {
+    let deadline = context.deadline(MOVE_START_TIMEOUT);
+    let mut awake = HostKeepAlive(Instant::now());
+    while has_time_after(&deadline, POLL_INTERVAL).await? {
         awake.keep_alive(context).await?;
         if !matches!(child.try_wait(), Ok(None)) {
             return Ok(false);
@@ -90,8 +91,6 @@ async fn wait_until_moving(
         if count_changed_partitions(before, &require_partitions(context, topic).await?) > 0 {
             return Ok(matches!(child.try_wait(), Ok(None)));
         }
-        context.check_not_interrupted()?;
-        sleep(POLL_INTERVAL).await;
     }
     Ok(false)
 }
@@ -104,8 +103,8 @@ async fn wait_until_moved(
     replicas: usize,
     partition_count: usize,
 ) -> Result<usize, Problem> {
-    let since = Instant::now();
-    let mut awake = HostKeepAlive(since);
+    let deadline = context.deadline(MOVE_END_TIMEOUT);
+    let mut awake = HostKeepAlive(Instant::now());
     let is_moved = |partition: &&PartitionInfo| {
         partition.replicas.len() == replicas && partition.in_sync.len() == replicas
     };
@@ -116,11 +115,9 @@ async fn wait_until_moved(
             .iter()
             .filter(is_moved)
             .count();
-        if done == partition_count || since.elapsed() > MOVE_END_TIMEOUT {
+        if done == partition_count || !has_time_after(&deadline, POLL_INTERVAL).await? {
             return Ok(done);
         }
-        context.check_not_interrupted()?;
-        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
@@ -15,6 +15,7 @@ use sdtd_model::id::InstanceId;
 use sdtd_plan_model::{InstanceView, RoleRef};
 
 use super::drill_context::DrillContext;
+use super::drill_context::has_time_after;
 use super::drill_host::UnitProcess;
 use super::drill_spec::DrillSpec;
 use super::proof::KilledRun;
@@ -53,8 +54,8 @@ pub async fn run_and_kill_restart(
 
     let before = find_processes(context, &members).await?;
     let mut child = context.self_invocation.spawn(&arguments, output_file)?;
-    let began = Instant::now();
-    let mut awake = HostKeepAlive(began);
+    let deadline = context.deadline(RUN_TIMEOUT);
+    let mut awake = HostKeepAlive(Instant::now());
     let alive = loop {
         awake.keep_alive(context).await?;
         if !matches!(child.try_wait(), Ok(None)) {
@@ -63,11 +64,9 @@ pub async fn run_and_kill_restart(
         if count_new_processes(&before, &find_processes(context, &members).await?) > 0 {
             break matches!(child.try_wait(), Ok(None));
         }
-        context.check_not_interrupted()?;
-        if began.elapsed() > RUN_TIMEOUT {
+        if !has_time_after(&deadline, POLL_INTERVAL).await? {
             break false;
         }
-        sleep(POLL_INTERVAL).await;
     };
 
     // The run may have ended already.
@@ -108,8 +107,8 @@ pub(super) async fn run_again(
     output_file: &Path,
 ) -> Result<Option<i32>, Problem> {
     let mut child = context.self_invocation.spawn(arguments, output_file)?;
-    let began = Instant::now();
-    let mut awake = HostKeepAlive(began);
+    let deadline = context.deadline(RUN_TIMEOUT);
+    let mut awake = HostKeepAlive(Instant::now());
     loop {
         awake.keep_alive(context).await?;
         match child.try_wait() {
@@ -124,14 +123,13 @@ pub(super) async fn run_again(
                 }
                 return Ok(status.code());
             }
-            Ok(None) if began.elapsed() < RUN_TIMEOUT => context.check_not_interrupted()?,
+            Ok(None) if has_time_after(&deadline, POLL_INTERVAL).await? => {}
             Ok(None) => return Ok(None),
             Err(error) => {
                 debug!(%error, "could not wait for the next run");
                 return Ok(None);
             }
         }
-        sleep(POLL_INTERVAL).await;
     }
 }
 

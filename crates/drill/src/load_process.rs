@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::process::Child;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tracing::debug;
 
 use sdtd_driver::drill::record::{LoadRecordEntry, LoadRecordHeader};
+use sdtd_model::Deadline;
 use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
+use super::drill_context::has_time_after;
 use super::self_invocation::{SelfInvocation, last_output};
 
 /// Messages per second, over all partitions.
@@ -192,16 +194,13 @@ impl LoadProcess {
         min_acks: u64,
         stop: &StopSignal,
     ) -> Result<(), Problem> {
-        let began = Instant::now();
+        let deadline = Deadline::after(ACK_TIMEOUT).or_until(stop);
         loop {
             let acked = self.acknowledged_since(since_ms)?;
             if acked >= min_acks {
                 return Ok(());
             }
-            if stop.is_requested() {
-                return Err(Problem::new(ErrorCode::Interrupted, "interrupted"));
-            }
-            if began.elapsed() > ACK_TIMEOUT {
+            if !has_time_after(&deadline, POLL_INTERVAL).await? {
                 let seconds = ACK_TIMEOUT.as_secs();
                 let cause = format!(
                     "writes do not continue: within {seconds} s a partition acknowledged {acked} \
@@ -209,7 +208,6 @@ impl LoadProcess {
                 );
                 return Err(Problem::new(ErrorCode::DrillLoadFailed, cause));
             }
-            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -12,6 +12,7 @@ use sdtd_model::unix_time_ms;
 use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
+use super::drill_context::has_time_after;
 use super::drill_context::{DrillContext, MIN_ACKS};
 use super::drill_host::{DrillHost, HostFault};
 use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation, MemberSelector};
@@ -209,7 +210,7 @@ impl<'a> TargetObserver<'a> {
         drill_host: &DrillHost<'_>,
         fault_start_ms: u64,
     ) -> Result<(), Problem> {
-        let began = Instant::now();
+        let deadline = self.context.deadline(RECOVERY_TIMEOUT);
         let mut back_after_ms = None;
         loop {
             self.observations
@@ -230,11 +231,9 @@ impl<'a> TargetObserver<'a> {
                 return Ok(());
             }
 
-            if began.elapsed() > RECOVERY_TIMEOUT {
+            if !has_time_after(&deadline, POLL_INTERVAL).await? {
                 return Ok(());
             }
-            self.context.check_not_interrupted()?;
-            sleep(POLL_INTERVAL).await;
         }
     }
 

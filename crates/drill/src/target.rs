@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -87,7 +87,7 @@ pub async fn choose_target(
     drill: &DrillSpec,
     topic: &str,
 ) -> Result<InstanceView, Problem> {
-    let began = Instant::now();
+    let deadline = context.deadline(SELECTION_TIMEOUT);
     let all = suitable_targets(context, drill).await?;
     loop {
         let found = match &drill.target.which {
@@ -101,7 +101,7 @@ pub async fn choose_target(
             return Ok(found.clone());
         }
 
-        if began.elapsed() > SELECTION_TIMEOUT || context.stop.is_requested() {
+        if deadline.pause(POLL_INTERVAL).await.is_err() {
             let roles: Vec<String> = drill.target.roles.iter().map(|r| r.0.to_string()).collect();
             let cause = format!(
                 "no member of {} matches `which` of the drill",
@@ -110,7 +110,6 @@ pub async fn choose_target(
             return Err(Problem::new(ErrorCode::NoDrillTarget, cause)
                 .with_help("`sdtd status` shows the members and their roles"));
         }
-        sleep(POLL_INTERVAL).await;
     }
 }
 

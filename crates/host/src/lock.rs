@@ -141,7 +141,7 @@ async fn acquire_lock(
         };
         debug!(?pause, ties, "waiting for the cluster's lock");
         tokio::time::sleep(pause).await;
-        if stop.is_requested() {
+        if stop.is_cancelled() {
             return Err(LockError::Interrupted);
         }
     }
@@ -157,7 +157,7 @@ async fn acquire_lock(
     let stop = stop.clone();
     let renewing = tokio::spawn(async move {
         renewed.keep_renewing().await;
-        stop.request();
+        stop.cancel();
     });
     Ok(ClusterLock {
         lock,
@@ -193,7 +193,7 @@ pub async fn wait_until_unlocked(
             Some(problem) if retry.pause_after(&problem.cause).await => {}
             Some(problem) => return Err(LockError::Held(problem)),
         }
-        if wait.stop.is_requested() {
+        if wait.stop.is_cancelled() {
             return Err(LockError::Interrupted);
         }
     }

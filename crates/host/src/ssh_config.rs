@@ -18,6 +18,7 @@ use std::time::Duration;
 use tracing::debug;
 
 use sdtd_model::digest;
+use sdtd_model::syntax::AccountName;
 
 /// The maximum size of a configuration file together with those that it includes, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -343,10 +344,8 @@ fn is_host(text: &str) -> bool {
     has_only(text, "._-:") && !text.starts_with('-')
 }
 
-/// A `$` may only end the name, as for a machine account: `%r` in a `ProxyCommand` of the user's own
-/// passes the name to a shell.
 fn is_user(text: &str) -> bool {
-    has_only(text.strip_suffix('$').unwrap_or(text), "._-@+\\") && !text.starts_with('-')
+    text.parse::<AccountName>().is_ok()
 }
 
 fn is_path(text: &str) -> bool {

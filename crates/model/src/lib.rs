@@ -15,6 +15,7 @@
 //! A change to this crate rebuilds every other crate, so it holds only what several of them need.
 
 mod clock;
+mod deadline;
 mod desired_resources;
 pub mod dialer;
 pub mod digest;
@@ -25,21 +26,18 @@ pub mod format;
 pub mod id;
 mod operator_system;
 mod outside_address;
-mod pem_expiry;
 pub mod retry;
 pub mod secret;
 pub mod security;
-mod stop;
 pub mod syntax;
 pub mod text_for_people;
 pub mod units;
 
 pub use clock::{unix_time_ms, unix_time_seconds};
+pub use deadline::{Deadline, StopSignal, WaitEnd};
 pub use desired_resources::{
     ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, JobDefinition, JobFolder,
     LOW_REPLICATION_FACTOR, MIN_ISR, job_secret_setting,
 };
 pub use operator_system::{OperatorProgram, OperatorSystem};
 pub use outside_address::OutsideAddress;
-pub use pem_expiry::find_earliest_expiry;
-pub use stop::StopSignal;

@@ -5,7 +5,7 @@
 //! 2. A retry gives up once all its limits are reached. Without a limit it never does.
 //! 3. Each retry, and giving up, is written to the debug log with its error.
 //!
-//! Polling for a state, such as a service that is starting, is not a retry.
+//! Polling for a state, such as a service that is starting, is not a retry: see `deadline.rs`.
 
 use std::fmt::Display;
 use std::time::Duration;

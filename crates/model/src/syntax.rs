@@ -37,7 +37,9 @@ pub fn is_topic_name(text: &str) -> bool {
         && text.chars().all(is_allowed)
 }
 
-/// The name of an account on a host: letters, digits and `._-@+\$`, without a leading `-`.
+/// The name of an account on a host: letters, digits and `._-@+\`, without a leading `-`.
+///
+/// A `$` may only end it, as for a machine account: `%r` in a `ProxyCommand` passes the name to a shell.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct AccountName(String);
@@ -51,10 +53,14 @@ impl TryFrom<String> for AccountName {
     type Error = InvalidAccountName;
 
     fn try_from(text: String) -> Result<Self, InvalidAccountName> {
-        let is_allowed = |c: char| c.is_alphanumeric() || "._-@+\\$".contains(c);
+        let is_allowed = |c: char| c.is_alphanumeric() || "._-@+\\".contains(c);
         let is_valid = (1..=MAX_WORD_BYTES).contains(&text.len())
             && !text.starts_with('-')
-            && text.chars().all(is_allowed);
+            && text
+                .strip_suffix('$')
+                .unwrap_or(&text)
+                .chars()
+                .all(is_allowed);
         if is_valid {
             Ok(Self(text))
         } else {

@@ -362,10 +362,7 @@ impl PackageCache {
     ) -> Result<Option<UserPackage>, PackageError> {
         let bundled = match self.bundle() {
             Some(bundle) => bundle.find(package_request),
-            // Earlier versions of sdtd unpacked the bundles of all clusters into one directory.
-            None => [&self.unpacked, &self.cache.join(UNPACKED_DIR)]
-                .into_iter()
-                .find_map(|folder| PackageBundle::find_unpacked(folder, package_request)),
+            None => PackageBundle::find_unpacked(&self.unpacked, package_request),
         };
         match &package_request.given {
             // The file that the inventory names may exist only on the machine that wrote the

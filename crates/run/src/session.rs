@@ -16,9 +16,9 @@ use sdtd_driver::DriverRegistry;
 use sdtd_host::lock;
 use sdtd_host::lock::{ClusterLock, LockWait};
 use sdtd_inventory::Cluster;
-use sdtd_model::StopSignal;
 use sdtd_model::event::RunPhase;
 use sdtd_model::event_sink::EventSink;
+use sdtd_model::{Deadline, StopSignal};
 use sdtd_packages::PackageCache;
 use sdtd_plan::{Placement, PlanInput, cluster_view, planned_placement};
 use sdtd_plan_model::{ClusterView, Plan};
@@ -89,6 +89,12 @@ impl Session {
             events: EventSink::discarding(),
             ..self.clone()
         }
+    }
+
+    /// Begins a wait that `--patience` lengthens, and that ends when the run is asked to stop.
+    #[must_use]
+    pub fn deadline(&self, usual: Duration) -> Deadline {
+        Deadline::after(usual * self.config.patience).or_until(&self.stop)
     }
 
     /// Returns the planner's input, without packages and without responses of running services.

@@ -9,7 +9,6 @@ use crate::failure::CommandFailure;
 use sdtd_model::event::SCHEMA_VERSION;
 
 use crate::cli::error::CommandResult;
-use crate::cli::output::output_error;
 use crate::report::{self, phase_timings, standard_output};
 
 use super::global::GlobalArgs;
@@ -50,9 +49,8 @@ fn append_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure>
     if global.json {
         // One JSON line, like the run's events before it.
         let event = serde_json::json!({ "v": SCHEMA_VERSION, "event": "timings", "timings": rows });
-        return out.write_json_line(&event).map_err(output_error);
+        return Ok(out.write_json_line(&event)?);
     }
-    out.write_line("").map_err(output_error)?;
-    out.write_lines(&report::timing_lines(&rows))
-        .map_err(output_error)
+    out.write_line("")?;
+    Ok(out.write_lines(&report::timing_lines(&rows))?)
 }

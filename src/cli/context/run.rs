@@ -285,10 +285,10 @@ fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandl
     let stop = stop.clone();
     let task = tokio::spawn(async move {
         while tokio::signal::ctrl_c().await.is_ok() {
-            if stop.is_requested() {
+            if stop.is_cancelled() {
                 std::process::exit(i32::from(exit_code(FailureKind::Interrupted)));
             }
-            stop.request();
+            stop.cancel();
             let Some(events) = &events else { continue };
             let cause = "interrupted: the run ends after the steps that have begun";
             let help = "press Ctrl-C again to stop at once; run the same command again to continue";
@@ -358,7 +358,7 @@ impl CommandRun {
             let mut signals = TerminationSignals::listen();
             let task = tokio::spawn(async move {
                 signals.receive().await;
-                stop.request();
+                stop.cancel();
             });
             task.abort_handle()
         });

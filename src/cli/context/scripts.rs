@@ -9,13 +9,13 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_host::{HostError, host_problems};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::HostName;
 
 use crate::cli::args::global::GlobalArgs;
-use crate::cli::output::output_error;
 use crate::report::standard_output;
 
 use super::run::CommandRun;
@@ -113,14 +113,14 @@ pub async fn run_scripts(
     }
     drop(sender);
 
-    let stop = run.session.stop.wait_until_requested();
+    let stop = run.session.stop.cancelled();
     let printed = tokio::select! {
         result = print_lines(global, lines, width) => result,
         () = stop => Ok(()),
     };
-    printed.map_err(output_error)?;
+    printed?;
 
-    if run.session.stop.is_requested() {
+    if run.session.stop.is_cancelled() {
         tasks.shutdown().await;
         return Ok(None);
     }
@@ -142,7 +142,7 @@ async fn print_lines(
     global: &GlobalArgs,
     mut lines: UnboundedReceiver<OutputLine>,
     width: usize,
-) -> std::io::Result<()> {
+) -> OutputResult {
     let mut out = standard_output();
     while let Some(line) = lines.recv().await {
         if global.json {

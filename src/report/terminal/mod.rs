@@ -6,7 +6,6 @@
 mod rows;
 
 use std::collections::BTreeMap;
-use std::io;
 
 pub use rows::TerminalScreen;
 use rows::{ProgressRows, RowKey, RowStyle};
@@ -16,6 +15,7 @@ use sdtd_model::id::{HostName, InstanceId};
 
 use super::event_formatter::{EventFormatter, OutputLayout};
 use super::{Output, Reporter, Verbosity, style};
+use crate::report::OutputResult;
 
 /// The time after which a wait that was not reported again counts as ended.
 const WAIT_EXPIRY_MS: u64 = 15_000;
@@ -263,7 +263,7 @@ impl TerminalReporter {
 }
 
 impl Reporter for TerminalReporter {
-    fn on_event(&mut self, event: &Event) -> io::Result<()> {
+    fn on_event(&mut self, event: &Event) -> OutputResult {
         let lines = self.formatter.format_event(event);
         self.remove_old_waits(event.at_ms);
         // Remove finished rows first, so that a row is never shown along with its final line.

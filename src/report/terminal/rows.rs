@@ -1,7 +1,6 @@
 //! The live progress rows: kept in a fixed order, and animated by one thread.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -11,6 +10,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use sdtd_model::id::HostName;
 
+use crate::report::OutputResult;
 use crate::report::output::Output;
 
 /// The limit on host rows, to fit a small screen; the status row counts the other hosts too.
@@ -80,7 +80,7 @@ impl ProgressRows {
     }
 
     /// Hides the rows while `write` prints lines, then shows them again below.
-    pub fn print_above(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    pub fn print_above(&self, write: impl FnOnce() -> OutputResult) -> OutputResult {
         self.multi.suspend(write)
     }
 

@@ -10,6 +10,7 @@ use recorded::{recorded, waiting};
 use sdtd_model::event::{EventKind, SCHEMA_VERSION};
 
 use super::*;
+use crate::report::OutputResult;
 
 fn plain(level: Verbosity) -> String {
     let (out, seen) = Output::captured();
@@ -139,8 +140,8 @@ fn secrets_reach_neither_screen_nor_disk() {
 fn failing_reporter_is_dropped_and_the_run_continues() {
     struct Full;
     impl Reporter for Full {
-        fn on_event(&mut self, _: &Event) -> io::Result<()> {
-            Err(io::ErrorKind::StorageFull.into())
+        fn on_event(&mut self, _: &Event) -> OutputResult {
+            Err(io::Error::from(io::ErrorKind::StorageFull).into())
         }
     }
     let (out, seen) = Output::captured();

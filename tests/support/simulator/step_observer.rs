@@ -109,7 +109,7 @@ impl StepObserver {
                 FaultRule::At(at, fault) if *at == number => kind = Some(*fault),
                 FaultRule::From(at, fault) if *at <= number => kind = Some(*fault),
                 FaultRule::Like(text, fault) if line.contains(text) => kind = Some(*fault),
-                FaultRule::Interrupt(text) if line.contains(text) => self.stop.request(),
+                FaultRule::Interrupt(text) if line.contains(text) => self.stop.cancel(),
                 _ => {}
             }
         }

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use sdtd_driver::DriverRequest;
@@ -20,6 +19,7 @@ use crate::replicas::reassignment::{
 };
 use crate::verify::message_probe;
 use crate::wire::Result;
+use sdtd_model::Deadline;
 
 /// The interval between health checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -207,7 +207,7 @@ pub async fn wait_until_healthy(
     client: &KafkaClient,
     within: Duration,
 ) -> std::result::Result<Duration, Vec<String>> {
-    let start = Instant::now();
+    let deadline = Deadline::after(within);
     loop {
         let problems = match take_snapshot(driver_request, client).await {
             Ok(state) => find_cluster_problems(&state),
@@ -215,14 +215,13 @@ pub async fn wait_until_healthy(
         };
 
         if problems.is_empty() {
-            return Ok(start.elapsed());
+            return Ok(deadline.elapsed());
         }
-        if start.elapsed() >= within {
+        if deadline.pause(POLL_INTERVAL).await.is_err() {
             return Err(problems
                 .iter()
                 .map(|why| format!("not healthy: {why}"))
                 .collect());
         }
-        sleep(POLL_INTERVAL).await;
     }
 }

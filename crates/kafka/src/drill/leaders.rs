@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use crate::admin::{ClusterMetadata, KafkaClient, ReplicaMove};
 use crate::wire::{BrokerError, Result};
+use sdtd_model::Deadline;
 
 /// The timeout for reordering the replicas, and then again for electing the leaders.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -65,7 +65,7 @@ pub async fn make_first_replicas_lead(
         .poll_until_found(ELECTION_TIMEOUT, describe_timeout, request_moves)
         .await?;
 
-    let deadline = Instant::now() + ELECTION_TIMEOUT;
+    let deadline = Deadline::after(ELECTION_TIMEOUT);
     loop {
         let all = BTreeMap::from([(topic.to_owned(), wanted.keys().copied().collect())]);
         let elected = client.elect_preferred_leaders(Some(&all)).await;
@@ -77,7 +77,7 @@ pub async fn make_first_replicas_lead(
             return Ok(leaders);
         }
 
-        if Instant::now() >= deadline {
+        if deadline.pause(POLL_INTERVAL).await.is_err() {
             elected?;
             return Err(BrokerError::NotYet {
                 what: format!("the leaders of topic {topic} are not {wanted:?}"),
@@ -87,7 +87,6 @@ pub async fn make_first_replicas_lead(
         if let Err(error) = elected {
             debug!(topic, %error, "repeating the election of the preferred leaders");
         }
-        sleep(POLL_INTERVAL).await;
     }
 }
 

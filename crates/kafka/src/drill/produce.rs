@@ -51,7 +51,7 @@ pub fn produce_messages(
         let over = load
             .seconds
             .is_some_and(|s| since >= s.saturating_mul(1000));
-        if over || stop.is_requested() || shared.counters.broken.load(Ordering::SeqCst) {
+        if over || stop.is_cancelled() || shared.counters.broken.load(Ordering::SeqCst) {
             break;
         }
 

@@ -15,10 +15,10 @@ use kafka_protocol::messages::update_raft_voter_request::{
 use kafka_protocol::messages::{
     AddRaftVoterRequest, RemoveRaftVoterRequest, UpdateRaftVoterRequest,
 };
-use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer, VoterStatus, Voters};
+use sdtd_model::Deadline;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::{InstanceView, VoterChange};
@@ -196,9 +196,9 @@ pub async fn apply_voter_change(
         return Err(BrokerError::Unsafe(format!("{instance} has no node id")));
     };
 
-    let start = Instant::now();
+    let deadline = Deadline::after(VOTER_CHANGE_TIMEOUT);
     let mut why = String::new();
-    while start.elapsed() < VOTER_CHANGE_TIMEOUT {
+    loop {
         let done = match describe_quorum(driver_request).await {
             Ok(quorum) => match next_voter_step(&quorum, id, goal) {
                 VoterChangeStep::Done => {
@@ -241,7 +241,9 @@ pub async fn apply_voter_change(
             }
             Err(error) => return Err(error),
         }
-        sleep(POLL_INTERVAL).await;
+        if deadline.pause(POLL_INTERVAL).await.is_err() {
+            break;
+        }
     }
     Err(BrokerError::NotYet {
         what: why,

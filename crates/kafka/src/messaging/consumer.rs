@@ -284,7 +284,7 @@ impl TopicConsumer<'_> {
         loop {
             let joined = tokio::select! {
                 joined = membership.join(topic, *timeout) => joined,
-                () = stop.wait_until_requested() => return Ok(()),
+                () = stop.cancelled() => return Ok(()),
             };
             let (assigned, metadata) = match joined {
                 Err(error) if *is_following && is_temporary(&error) => {
@@ -395,7 +395,7 @@ impl TopicConsumer<'_> {
             if let Some(membership) = &membership {
                 membership.mark_delivered(self.next_offsets());
             }
-            if flow.is_break() || self.options.stop.is_requested() {
+            if flow.is_break() || self.options.stop.is_cancelled() {
                 return Ok(ReadingEnd::Finished);
             }
 

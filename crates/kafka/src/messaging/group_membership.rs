@@ -241,7 +241,7 @@ impl GroupMembership {
     /// Whether the member must join again, because a rebalance has begun or its heartbeats have
     /// failed.
     pub fn has_lost_assignment(&mut self) -> bool {
-        if self.rebalance.is_requested() {
+        if self.rebalance.is_cancelled() {
             return true;
         }
         let ended = self.heartbeats.try_join_next();
@@ -310,7 +310,7 @@ async fn send_heartbeats(
         if response.error_code == ResponseError::RebalanceInProgress.code() {
             // Keep sending heartbeats: a slow sink may need longer than the session timeout to
             // deliver its messages.
-            rebalance.request();
+            rebalance.cancel();
             continue;
         }
         check_group_error(&identity.group, response.error_code)?;

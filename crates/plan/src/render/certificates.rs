@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use minijinja::Value;
 use tracing::debug;
 
+use x509_parser::pem::Pem;
+
 use sdtd_catalog::descriptor::{FileChangeAction, RoleTlsSpec};
 use sdtd_catalog::{DynamicKeys, RenderError, RoleSpec, hook_environment};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
-use sdtd_model::find_earliest_expiry;
 use sdtd_model::security::{CertificateSpec, TUNNEL_NAME};
 use sdtd_plan_model::InstanceView;
 
@@ -215,5 +216,50 @@ impl RenderContext<'_> {
             is_internal: false,
             ..sdtd_file(path.to_owned(), text)
         })
+    }
+}
+
+/// Returns the Unix time at which a chain's earliest certificate expires; `None` if the text has
+/// no readable certificate. Other blocks, such as keys, are skipped.
+fn find_earliest_expiry(pem: &str) -> Option<u64> {
+    let blocks = Pem::iter_from_buffer(pem.as_bytes()).map_while(Result::ok);
+    let times =
+        blocks.filter_map(|block| Some(block.parse_x509().ok()?.validity().not_after.timestamp()));
+    Some(times.min()?.max(0).unsigned_abs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Made by `openssl req -x509`. Times from 2050 on have another encoding.
+    const NEAR: &str = "-----BEGIN CERTIFICATE-----
+MIG+MHICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjcwMTA1MDYxNzA1WhcN
+MjcwMTE1MDYxNzA1WjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEALpDl0TTSRWcG
+wzkfjDEcki/JSOYJPRmsHg2JwEl8So4wBQYDK2VwA0EAApG6ryTASjOvFzf1xbqW
+cmfEMb0QDFVP2VgqBNDZxxd3D+vVifBGrQugn5I+dYfB0DEnikh8Vxfa+02vhDP2
+Dg==
+-----END CERTIFICATE-----";
+    const FAR: &str = "-----BEGIN CERTIFICATE-----
+MIHAMHQCAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwIBcNMjcwMTA1MDYxNzA1WhgP
+MjA4MTEwMDgwNjE3MDVaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQAfwDb+X9Nb
+QeHTO1UIDly9RjFzPV6S5bHhCfzphXQOSjAFBgMrZXADQQAfnVEtqIv3C7oQVgi5
+GlOUnhyEc3yJO5kuQOL7jIzjqE5YZoX2K0hIX+/YqUxB4rkbhGwtg7pXUj44OfER
+yNcC
+-----END CERTIFICATE-----";
+
+    #[test]
+    fn the_earliest_expiry_of_a_chain_is_found() {
+        assert_eq!(find_earliest_expiry(FAR), Some(3_527_129_825));
+        let key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----";
+        let chain = [key, FAR, NEAR].join("\n");
+        assert_eq!(find_earliest_expiry(&chain), Some(1_799_993_825));
+    }
+
+    #[test]
+    fn a_truncated_certificate_has_no_expiry() {
+        for length in 0..NEAR.len() - 40 {
+            assert_eq!(find_earliest_expiry(&NEAR[..length]), None);
+        }
     }
 }

@@ -64,7 +64,7 @@ pub(super) async fn verify_change(
     };
     let verified = tokio::select! {
         verified = verifying => verified,
-        () = session.stop.wait_until_requested() => Err(Verification::Interrupted),
+        () = session.stop.cancelled() => Err(Verification::Interrupted),
     };
 
     match verified {

@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::id::ServiceName;
@@ -40,15 +38,14 @@ pub(super) async fn wait_for_jobs(session: &Session, engines: &BTreeSet<ServiceN
     }
     let quiet = session.without_events();
     let observed = observe_reachable(&quiet).await;
-    let until = Instant::now() + RECOVERY_TIME * session.config.patience;
+    let deadline = session.deadline(RECOVERY_TIME);
 
     let mut has_passed = true;
     for engine in engines {
-        let mut waiting = describe_recovering(engine, &observe_jobs(&quiet, &observed).await);
-        while waiting.is_some() && Instant::now() < until {
-            sleep(POLL_INTERVAL).await;
-            waiting = describe_recovering(engine, &observe_jobs(&quiet, &observed).await);
-        }
+        let look = || async { describe_recovering(engine, &observe_jobs(&quiet, &observed).await) };
+        let waiting = deadline
+            .poll_until(POLL_INTERVAL, look, Option::is_none)
+            .await;
 
         has_passed &= waiting.is_none();
         let outcome = waiting.map_or(Outcome::Ok { detail: None }, |cause| Outcome::Failed {

@@ -8,10 +8,11 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use sdtd_host::lock::ClusterLock;
 use sdtd_host::{EXIT_TIMED_OUT, HostError, RemoteHost};
+use sdtd_model::Deadline;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem, RunPhase};
 use sdtd_model::format::shell::quote;
@@ -380,13 +381,12 @@ async fn wait_for_return(
     reboot: RebootExpectation,
     task: &MaintenanceTask,
 ) -> Result<bool, RunError> {
-    let began = Instant::now();
-    let mut last_report = began;
+    let deadline = Deadline::after(task.back_within);
+    let mut last_report = Instant::now();
     let mut same_boot_polls = 0;
     let mut why = "it is still shutting down".to_owned();
 
-    while began.elapsed() < task.back_within {
-        sleep(RECONNECT_INTERVAL).await;
+    while deadline.pause(RECONNECT_INTERVAL).await.is_ok() {
         let now = match remote.reconnect().await {
             Ok(()) => fetch_boot_state(remote).await,
             Err(error) => Err(error),

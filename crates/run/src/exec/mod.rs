@@ -68,7 +68,7 @@ pub struct Executor {
 
 impl Executor {
     fn is_stopped(&self) -> bool {
-        self.stop.is_requested()
+        self.stop.is_cancelled()
     }
 
     /// Returns an executor whose probes see the cluster as it is during this wave.

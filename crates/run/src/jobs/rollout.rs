@@ -12,10 +12,10 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
-use tokio::time::Instant;
 use tracing::debug;
 
 use sdtd_inventory::hash_files;
+use sdtd_model::Deadline;
 use sdtd_model::digest::to_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -446,7 +446,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         within: Duration,
         condition: fn(JobState) -> bool,
     ) -> Result<JobStatus, Problem> {
-        let deadline = Instant::now() + within;
+        let deadline = Deadline::after(within);
         let mut last_state = None;
         loop {
             let status = self.fetch_status(run).await?;
@@ -454,11 +454,13 @@ impl<A: JobAgent> JobRollout<'_, A> {
                 let state = status.state.as_str();
                 debug!(job = %self.job, run = run.id, state, "the state of a job's run");
             }
-            if !condition(status.state) || Instant::now() >= deadline {
+            if !condition(status.state) {
                 return Ok(status);
             }
             (self.report_progress)(&format!("{}: {}", status.state.as_str(), status.detail));
-            tokio::time::sleep(POLL_INTERVAL).await;
+            if deadline.pause(POLL_INTERVAL).await.is_err() {
+                return Ok(status);
+            }
         }
     }
 

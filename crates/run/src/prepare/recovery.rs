@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
@@ -82,12 +82,8 @@ pub async fn wait_for_recovery(session: &Session) -> Result<bool, RunError> {
                 .events
                 .emit_warning(Problem::new(ErrorCode::InstanceNotReady, cause));
         }
-        tokio::select! {
-            () = sleep(POLL_INTERVAL) => {}
-            () = session.stop.wait_until_requested() => {
-                return Err(RunError::Interrupted(Vec::new()));
-            }
-        }
+        let paused = session.deadline(RECOVERY_TIME).pause(POLL_INTERVAL).await;
+        paused.map_err(|_| RunError::Interrupted(Vec::new()))?;
     }
 }
 

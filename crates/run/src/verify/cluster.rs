@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use tokio::time::Instant;
 
 use sdtd_catalog::Probe;
 use sdtd_driver::ProbeAnswer;
+use sdtd_model::Deadline;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::event_sink::EventSink;
@@ -144,14 +144,10 @@ where
     F: Fn() -> T,
     T: Future<Output = ProbeAnswer>,
 {
-    let until = Instant::now() + within;
-    loop {
-        let answer = ask().await;
-        if !matches!(answer, ProbeAnswer::NotYet(_)) || Instant::now() >= until {
-            return answer;
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
+    let is_final = |answer: &ProbeAnswer| !matches!(answer, ProbeAnswer::NotYet(_));
+    Deadline::after(within)
+        .poll_until(RETRY_INTERVAL, ask, is_final)
+        .await
 }
 
 /// "Not yet" counts as failed.

@@ -28,8 +28,6 @@ const ABSENT_HOST_DIAL_TIMEOUT: Duration = Duration::from_millis(700);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// The maximum size of an HTTP body that is shown as the reason of a failed probe.
 const MAX_REASON_BYTES: usize = 500;
-/// The exit code of a shell that does not find a command.
-const COMMAND_NOT_FOUND: i32 = 127;
 
 /// Checks instances and services with probes, through the connected hosts.
 #[derive(Clone)]
@@ -456,10 +454,6 @@ impl Prober {
             Some(1) => ProbeAnswer::NotYet(
                 last.unwrap_or_else(|| format!("{hook} reports that it is not ready yet")),
             ),
-            // An earlier sdtd has deployed the instance.
-            Some(COMMAND_NOT_FOUND) if last.as_ref().is_some_and(|line| line.contains(hook)) => {
-                ProbeAnswer::Broken(format!("its host lacks {hook}: `sdtd deploy` sends it"))
-            }
             code => {
                 let output = &answer.lines;
                 debug!(instance = %member.id, hook, code, ?output, "a hook is broken");

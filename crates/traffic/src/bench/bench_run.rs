@@ -144,7 +144,7 @@ impl BenchRun<'_> {
     ) -> Result<T, Problem> {
         tokio::select! {
             result = work => result,
-            () = self.session.stop.wait_until_requested() => Err(Problem::new(ErrorCode::Interrupted, "the benchmark was interrupted")),
+            () = self.session.stop.cancelled() => Err(Problem::new(ErrorCode::Interrupted, "the benchmark was interrupted")),
         }
     }
 

@@ -28,7 +28,6 @@ use crate::cli::context::live_cluster::{create_recorded_prober, with_opened_inve
 use crate::cli::context::run::{CommandRun, RootNeed};
 use crate::cli::context::termination::TerminationSignals;
 use crate::cli::error::{CommandError, CommandResult, usage_error};
-use crate::cli::output::output_error;
 use crate::report::{address_lines, can_ask_secret, print_note, standard_output};
 
 use super::shell::template_failure;
@@ -73,7 +72,7 @@ pub(crate) async fn run_connect_command(global: &GlobalArgs, args: &ConnectArgs)
         root_need,
         async |run, observed| {
             let (open, left_out) = open_tunnels(run, observed, program.as_ref())?;
-            let result = if run.session.stop.is_requested() {
+            let result = if run.session.stop.is_cancelled() {
                 Err(CommandError::Reported(FailureKind::Interrupted))
             } else if args.command.is_empty() {
                 print_and_wait(global, &open.tunnels, &left_out).await
@@ -189,7 +188,7 @@ async fn print_and_wait(
     let mut out = standard_output();
     if global.json {
         let document = json!({ "v": SCHEMA_VERSION, "addresses": addresses, "left_out": left_out });
-        out.write_json_line(&document).map_err(output_error)?;
+        out.write_json_line(&document)?;
     } else {
         let mut lines = address_lines(&addresses);
         if !left_out.is_empty() {
@@ -202,7 +201,7 @@ async fn print_and_wait(
             lines.push(String::new());
         }
         lines.push("Connected. Ctrl-C ends it.".to_owned());
-        out.write_lines(&lines).map_err(output_error)?;
+        out.write_lines(&lines)?;
     }
 
     tokio::select! {

@@ -18,8 +18,7 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::CommandResult;
-use crate::cli::output::output_error;
-use crate::report::{MessagePrinter, Output, PrinterOptions, print_note};
+use crate::report::{MessagePrinter, Output, OutputError, PrinterOptions, print_note};
 
 /// The maximum number of messages per second that `--follow` shows on a terminal.
 const TERMINAL_MAX_RATE: u64 = 200;
@@ -155,11 +154,11 @@ async fn print_messages(
     }
 
     let result = service.client.consume(&options, &mut printer).await;
-    printer.finish().map_err(output_error)?;
+    printer.finish().map_err(OutputError::from)?;
     result?;
 
     // Ctrl-C is the normal way to end `--follow`, so it is no error there.
-    if options.stop.is_requested() && !args.follow {
+    if options.stop.is_cancelled() && !args.follow {
         let cause = "interrupted before the end of the topic";
         let problem = Problem::new(ErrorCode::Interrupted, cause);
         return Err(CommandFailure::new(FailureKind::Interrupted, problem).into());

@@ -19,7 +19,7 @@ use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::operator::ask_to_continue;
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::{CommandResult, usage_error};
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::report::{
     StatusLine, cluster_tables, count_noun, print_note, remove_control_characters, standard_output,
 };
@@ -325,15 +325,13 @@ impl GroupsContext<'_> {
 fn print_beyond_end_notes(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     let mut out = standard_output();
     for note in sdtd_monitor::beyond_end_notes(group) {
-        out.write_note(&note).map_err(output_error)?;
+        out.write_note(&note)?;
     }
     Ok(())
 }
 
 fn print_document(document: &serde_json::Value) -> Result<(), CommandFailure> {
-    standard_output()
-        .write_json_line(document)
-        .map_err(output_error)
+    Ok(standard_output().write_json_line(document)?)
 }
 
 fn ensure_no_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {

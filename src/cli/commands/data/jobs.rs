@@ -24,7 +24,6 @@ use crate::cli::context::live_cluster::with_reachable_hosts;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::output_error;
 use crate::report::job_table::{job_rows, write_job_table};
 use crate::report::{remove_control_characters, standard_output};
 
@@ -117,7 +116,7 @@ async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandRes
         } else {
             write_job_table(&mut out, &rows)
         };
-        written.map_err(output_error)?;
+        written?;
 
         if global.json && !problems.is_empty() {
             return Err(CommandError::Reported(FailureKind::Failed));
@@ -142,7 +141,7 @@ async fn print_job_log(global: &GlobalArgs, mut subject: JobArg, count: usize) -
                 .iter()
                 .try_for_each(|line| out.write_line(&remove_control_characters(line)))
         };
-        Ok(written.map_err(output_error)?)
+        Ok(written?)
     })
     .await
 }

@@ -29,7 +29,7 @@ use crate::cli::args::inventory::InventoryOption;
 use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::{CommandResult, usage_error};
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::report::{StatusLine, count_noun, print_note, standard_output};
 
 /// The samples per second without a rate or a count, so that nobody fills a disk by accident.
@@ -268,7 +268,7 @@ async fn send_messages(
     }
 
     // After Ctrl-C, don't join the reader thread, which may be blocked on its input.
-    if !run.session.stop.is_requested() {
+    if !run.session.stop.is_cancelled() {
         if let Err(problem) = reading.await.context("the input failed")? {
             let note = format!("{sent} sent before it, none after it");
             return Err(problem.with_log(vec![note]).into());
@@ -291,9 +291,7 @@ fn print_total(
     if global.json {
         let total =
             json!({ "v": SCHEMA_VERSION, "topic": topic, "messages": count, "bytes": bytes });
-        return standard_output()
-            .write_json_line(&total)
-            .map_err(output_error);
+        return Ok(standard_output().write_json_line(&total)?);
     }
     let sent = count_noun(count, "message");
     let size = format_size(bytes as f64);
@@ -315,7 +313,7 @@ fn forward_until_stop(
             }
         };
         tokio::select! {
-            () = stop.wait_until_requested() => {
+            () = stop.cancelled() => {
                 print_note("waiting for the last acknowledgements; Ctrl-C again stops at once");
             }
             () = forwarding => {}

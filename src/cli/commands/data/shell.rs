@@ -297,7 +297,7 @@ async fn run_session(
     let Some(RemoteHost::Shell(remote)) = hosts.get(host) else {
         return Err(host_failure(host, &HostError::Lost("it is not connected".to_owned())).into());
     };
-    if run.session.stop.is_requested() {
+    if run.session.stop.is_cancelled() {
         return Err(CommandError::Reported(FailureKind::Interrupted));
     }
     let streams = StandardStreams::duplicate().context("the standard streams can't be used")?;

@@ -8,7 +8,6 @@ use sdtd_model::error_code::{ErrorCode, UnknownErrorCode};
 use sdtd_model::event::Problem;
 
 use crate::cli::args::global::GlobalArgs;
-use crate::cli::output::output_error;
 use crate::report::{error_explanation, standard_output};
 
 #[derive(Debug, Args)]
@@ -21,13 +20,9 @@ pub struct ExplainArgs {
 pub fn run_explain_command(global: &GlobalArgs, args: &ExplainArgs) -> Result<(), CommandFailure> {
     let code = find_code(&args.code)?;
     if global.json {
-        return standard_output()
-            .write_json(&code.explanation())
-            .map_err(output_error);
+        return Ok(standard_output().write_json(&code.explanation())?);
     }
-    standard_output()
-        .write_wrapped(error_explanation(code).trim_end())
-        .map_err(output_error)
+    Ok(standard_output().write_wrapped(error_explanation(code).trim_end())?)
 }
 
 /// Parses an error code. For an unknown code, the error suggests the most similar code.

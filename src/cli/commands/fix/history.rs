@@ -12,7 +12,7 @@ use sdtd_model::event::{Event, Problem, SCHEMA_VERSION};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::user_folders::UserFolders;
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::report::{
     self, PastRun, PlainReporter, format_duration, phase_timings, standard_output,
 };
@@ -132,7 +132,7 @@ fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailur
         ];
         out.write_table(&headers, &rows)
     };
-    printed.map_err(output_error)
+    Ok(printed?)
 }
 
 /// Cuts a command line for the table; `sdtd history show` has all of it.
@@ -148,7 +148,10 @@ fn replay_run(global: &GlobalArgs, run: &PastRun) -> Result<(), CommandFailure> 
     let events = read_events(&run.log)?;
     let out = standard_output();
     if global.json {
-        return report::replay(&events, &mut report::JsonReporter::new(out)).map_err(output_error);
+        return Ok(report::replay(
+            &events,
+            &mut report::JsonReporter::new(out),
+        )?);
     }
 
     print_text(&format!(
@@ -156,7 +159,7 @@ fn replay_run(global: &GlobalArgs, run: &PastRun) -> Result<(), CommandFailure> 
         report::remove_control_characters(&run.command_line)
     ))?;
     let mut reporter = PlainReporter::new(out, global.verbosity());
-    report::replay(&events, &mut reporter).map_err(output_error)?;
+    report::replay(&events, &mut reporter)?;
     let result = report::remove_control_characters(&run.result);
     print_text(format!("state: {}; {result}", run.state.as_str()).trim_end_matches([';', ' ']))
 }
@@ -169,5 +172,5 @@ fn print_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> 
     } else {
         out.write_lines(&report::timing_lines(&rows))
     };
-    printed.map_err(output_error)
+    Ok(printed?)
 }

@@ -16,7 +16,7 @@ use crate::cli::context::inventory::open_inventory_to_look;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::CommandResult;
-use crate::cli::output::output_error;
+use crate::report::OutputResult;
 use crate::report::{StatusMark, standard_output};
 use crate::support::{SupportInput, format_timestamp, gather_bundle};
 
@@ -78,15 +78,11 @@ pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs)
     let file = args.out.clone().unwrap_or_else(default_path);
     let written = bundle.write(&file);
     written.with_context(|| format!("can't write {}", file.display()))?;
-    print_result(global, &file, &gathered.missed).map_err(output_error)?;
+    print_result(global, &file, &gathered.missed)?;
     Ok(())
 }
 
-fn print_result(
-    global: &GlobalArgs,
-    file: &std::path::Path,
-    missed: &[String],
-) -> std::io::Result<()> {
+fn print_result(global: &GlobalArgs, file: &std::path::Path, missed: &[String]) -> OutputResult {
     let mut out = standard_output();
     if global.json {
         return out.write_json(

@@ -25,12 +25,12 @@ use crate::cli::context::live_cluster::begin_silent_run;
 use crate::cli::context::resources::self_invocation;
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::CommandResult;
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::dashboard::{
     AccessGuard, AccessOptions, Dashboard, DashboardPlace, MIN_PASSWORD_LENGTH, OperatorFiles,
     modification_time, serve_requests,
 };
-use crate::report::{hide_secrets, print_note, standard_output};
+use crate::report::{OutputError, hide_secrets, print_note, standard_output};
 
 /// The variable, in the secrets or in the environment, that has the dashboard's password.
 const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
@@ -97,7 +97,7 @@ pub(crate) async fn run_dashboard_command(
 
     let guard = AccessGuard::new(AccessOptions {
         place: DashboardPlace::Operator,
-        address: listener.local_addr().map_err(output_error)?,
+        address: listener.local_addr().map_err(OutputError::from)?,
         names: args.name.clone(),
         password,
         allows_actions: is_loopback && !args.read_only,
@@ -186,15 +186,16 @@ fn print_link(
         (guard.login_link(), "The link works once.")
     } else {
         (
-            format!("http://{}/", listener.local_addr().map_err(output_error)?),
+            format!(
+                "http://{}/",
+                listener.local_addr().map_err(OutputError::from)?
+            ),
             "Log in with any name and the password.",
         )
     };
     if global.json {
         let event = serde_json::json!({ "v": SCHEMA_VERSION, "event": "listening", "url": url });
-        return standard_output()
-            .write_json_line(&event)
-            .map_err(output_error);
+        return Ok(standard_output().write_json_line(&event)?);
     }
     print_text(&format!("Open {url}\n{login} Ctrl-C ends the dashboard."))
 }

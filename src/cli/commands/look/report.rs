@@ -18,7 +18,6 @@ use crate::cli::commands::testing::bench::RESULTS_FILE;
 use crate::cli::context::inventory::open_inventory_to_look;
 use crate::cli::context::live_cluster::begin_silent_run;
 use crate::cli::error::{CommandResult, usage_error};
-use crate::cli::output::output_error;
 use crate::document::{Document, Language, ReportSources, build_document, to_html, to_markdown};
 use crate::output_file::{FileAccess, write_output_file};
 use crate::report::{print_note, standard_output};
@@ -79,7 +78,7 @@ pub(crate) async fn run_report_command(global: &GlobalArgs, args: &ReportArgs) -
     } else {
         out.write_line(&format!("Wrote {}.", file.display()))
     };
-    Ok(written.map_err(output_error)?)
+    Ok(written?)
 }
 
 fn choose_format(file: &Path) -> Result<fn(&Document) -> String, CommandFailure> {

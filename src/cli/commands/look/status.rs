@@ -19,7 +19,6 @@ use crate::cli::context::inventory::open_inventory_to_look;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_hosts_are_missing};
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::output_error;
 use crate::report::{StatusReport, standard_output};
 
 #[derive(Debug, Args)]
@@ -55,7 +54,7 @@ pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -
     let mut reconnections = JoinSet::new();
     let result = loop {
         let result = print_status(global, args, &run.session).await;
-        if !args.watch || run.session.stop.is_requested() {
+        if !args.watch || run.session.stop.is_cancelled() {
             break result;
         }
         if reconnections.is_empty() {
@@ -97,14 +96,14 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, session: &Session)
     };
     let mut out = standard_output();
     if args.watch {
-        out.clear_screen().map_err(output_error)?;
+        out.clear_screen()?;
     }
     let written = if global.json {
         report.write_json(&mut out)
     } else {
         report.write_text(&mut out, global.verbose)
     };
-    written.map_err(output_error)?;
+    written?;
 
     fail_if_hosts_are_missing(global, &observed)?;
     let unwell = CommandError::Reported(FailureKind::Unverified);

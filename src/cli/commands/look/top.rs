@@ -13,8 +13,8 @@ use crate::cli::context::inventory::open_inventory_to_look;
 use crate::cli::context::live_cluster::with_opened_inventory;
 use crate::cli::context::run::{CommandRun, RootNeed};
 use crate::cli::error::CommandResult;
-use crate::cli::output::{output_error, print_text};
-use crate::report::{self, FindingRow, Output, standard_output, top_screen};
+use crate::cli::output::print_text;
+use crate::report::{self, FindingRow, Output, OutputError, standard_output, top_screen};
 
 #[derive(Debug, Args)]
 pub struct TopArgs {
@@ -62,7 +62,7 @@ async fn show_metrics(
         };
         return tokio::select! {
             never = reading => never,
-            result = top_screen::show_until_quit(cluster, &collector, &session.stop) => result.map_err(output_error),
+            result = top_screen::show_until_quit(cluster, &collector, &session.stop) => Ok(result.map_err(OutputError::from)?),
         };
     }
 
@@ -75,9 +75,7 @@ async fn show_metrics(
     if global.json {
         let findings: Vec<_> = findings.iter().map(FindingRow::from).collect();
         let document = serde_json::json!({ "v": SCHEMA_VERSION, "cluster": cluster, "snapshot": snapshot, "findings": findings });
-        return standard_output()
-            .write_json(&document)
-            .map_err(output_error);
+        return Ok(standard_output().write_json(&document)?);
     }
     print_text(&report::format_all_views(cluster, &snapshot, &findings))
 }

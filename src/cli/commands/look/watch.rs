@@ -25,7 +25,7 @@ use crate::cli::context::inventory::{OpenedInventory, open_inventory_to_look};
 use crate::cli::context::live_cluster::begin_silent_run;
 use crate::cli::context::termination::TerminationSignals;
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::report::notification::{
     AlertNotification, AlertSender, call_heartbeat, parse_secret_url,
 };
@@ -274,7 +274,7 @@ fn print_notification(
     } else {
         output.write_line(&notification.text)
     };
-    printed.map_err(output_error)
+    Ok(printed?)
 }
 
 fn print_check(

@@ -24,7 +24,6 @@ use crate::cli::context::live_cluster::{begin_silent_run, create_recorded_prober
 use crate::cli::context::run::{CommandRun, begin_run};
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::{CommandResult, usage_error};
-use crate::cli::output::output_error;
 use crate::report::{count_noun, format_bytes, standard_output};
 
 #[derive(Debug, Args)]
@@ -253,11 +252,11 @@ async fn print_backups(
     let mut output = standard_output();
     if global.json {
         let document = json!({ "v": SCHEMA_VERSION, "backups": backups, "problems": problems });
-        return output.write_json(&document).map_err(output_error);
+        return Ok(output.write_json(&document)?);
     }
 
     for problem in &problems {
-        output.write_note(problem).map_err(output_error)?;
+        output.write_note(problem)?;
     }
     let rows: Vec<_> = backups.iter().map(backup_row).collect();
     let written = if rows.is_empty() {
@@ -265,7 +264,7 @@ async fn print_backups(
     } else {
         output.write_table(&["BACKUP", "TIME", "SIZE", "STORES"], &rows)
     };
-    written.map_err(output_error)
+    Ok(written?)
 }
 
 fn backup_row(backup: &StoredBackup) -> Vec<String> {

@@ -273,7 +273,7 @@ async fn apply_restore(
 
     // Start the clients even after Ctrl-C, since that only undoes the restore's own stop.
     let mut session = run.session.clone();
-    if session.stop.is_requested() {
+    if session.stop.is_cancelled() {
         session.stop = StopSignal::default();
     }
     if let Err(failure) = clients.start(&session, lock, has_new_keys).await {

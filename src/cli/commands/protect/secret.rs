@@ -5,6 +5,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_plan::{SecretSetting, secret_settings};
@@ -16,7 +17,7 @@ use crate::cli::context::inventory::{OpenedInventory, open_inventory_to_look};
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_unreachable};
 use crate::cli::error::CommandResult;
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::report::{count_noun, standard_output};
 
 #[derive(Debug, Args)]
@@ -48,7 +49,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     let (cluster, catalog) = (opened.loaded.cluster.clone(), opened.catalog.clone());
     let secrets = secret_settings(&cluster, &catalog);
     let (Some(service), Some(name)) = (&args.service, &args.setting) else {
-        return Ok(print_secret_names(global, &secrets).map_err(output_error)?);
+        return Ok(print_secret_names(global, &secrets)?);
     };
     let Some(secret) = secrets
         .iter()
@@ -95,7 +96,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     } else {
         out.write_unmasked(&format!("{value}\n"))
     };
-    written.map_err(output_error)?;
+    written?;
     Ok(())
 }
 
@@ -116,9 +117,7 @@ async fn store_sudo_password(global: &GlobalArgs, opened: OpenedInventory) -> Co
 
     if global.json {
         let document = json!({ "v": SCHEMA_VERSION, "stored_for": hosts });
-        return Ok(standard_output()
-            .write_json(&document)
-            .map_err(output_error)?);
+        return Ok(standard_output().write_json(&document)?);
     }
     if hosts.is_empty() {
         return Ok(print_text(
@@ -132,7 +131,7 @@ async fn store_sudo_password(global: &GlobalArgs, opened: OpenedInventory) -> Co
     Ok(())
 }
 
-fn print_secret_names(global: &GlobalArgs, secrets: &[SecretSetting<'_>]) -> std::io::Result<()> {
+fn print_secret_names(global: &GlobalArgs, secrets: &[SecretSetting<'_>]) -> OutputResult {
     let mut out = standard_output();
     if global.json {
         let entries = secrets.iter().map(|secret| {

@@ -26,7 +26,6 @@ use crate::cli::context::live_cluster::with_reachable_hosts;
 use crate::cli::context::run::{CommandRun, begin_run};
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::CommandResult;
-use crate::cli::output::output_error;
 use crate::output_file::{FileAccess, write_output_file};
 use crate::report::standard_output;
 
@@ -82,8 +81,7 @@ pub(crate) async fn run_security_command(
                     out.write_json(&json!({ "v": SCHEMA_VERSION, "ca_file": path }))
                 } else {
                     out.write_line(&path.to_string_lossy())
-                }
-                .map_err(output_error)?;
+                }?;
                 Ok(())
             })
             .await
@@ -145,7 +143,7 @@ async fn print_security(
         let document = json!({
             "v": SCHEMA_VERSION, "phase": phase, "authorities": authorities, "open": exposures, "notes": notes,
         });
-        return out.write_json(&document).map_err(output_error);
+        return Ok(out.write_json(&document)?);
     }
 
     let mut lines = vec![format!("Phase      {phase}")];
@@ -167,14 +165,8 @@ async fn print_security(
         Some(_) => {}
     }
     lines.extend(notes.first().map(|_| String::new()));
-    lines
-        .iter()
-        .try_for_each(|line| out.write_line(line))
-        .map_err(output_error)?;
-    notes
-        .iter()
-        .try_for_each(|note| out.write_note(note))
-        .map_err(output_error)
+    lines.iter().try_for_each(|line| out.write_line(line))?;
+    Ok(notes.iter().try_for_each(|note| out.write_note(note))?)
 }
 
 /// Writes the trusted CA certificates to `CLUSTER.ca.pem` beside the inventory, and returns its

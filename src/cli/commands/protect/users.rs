@@ -20,7 +20,6 @@ use crate::cli::context::operator::ask_to_continue;
 use crate::cli::context::run::CommandRun;
 use crate::cli::context::service_handle::ServiceHandle;
 use crate::cli::error::{CommandResult, usage_error};
-use crate::cli::output::output_error;
 use crate::report::{print_note, standard_output};
 
 use super::security::write_ca_file;
@@ -114,7 +113,7 @@ impl UsersContext<'_> {
             let document = json!({
                 "v": SCHEMA_VERSION, "logins": wanted, "changes": found.changes, "unlisted": found.unlisted,
             });
-            return out.write_json(&document).map_err(output_error);
+            return Ok(out.write_json(&document)?);
         }
 
         let mut rows = Vec::new();
@@ -146,13 +145,11 @@ impl UsersContext<'_> {
         }));
 
         if rows.is_empty() {
-            return out
-                .write_line(
-                    "There are no logins. Add `users:` to the inventory, and run `sdtd deploy`.",
-                )
-                .map_err(output_error);
+            return Ok(out.write_line(
+                "There are no logins. Add `users:` to the inventory, and run `sdtd deploy`.",
+            )?);
         }
-        out.write_table(
+        Ok(out.write_table(
             &[
                 "Login",
                 "Read",
@@ -164,8 +161,7 @@ impl UsersContext<'_> {
                 "State",
             ],
             &rows,
-        )
-        .map_err(output_error)
+        )?)
     }
 
     /// Prints a client's settings with the password unmasked, and writes the CA file they refer to.
@@ -228,7 +224,7 @@ impl UsersContext<'_> {
         } else {
             out.write_unmasked(text)
         };
-        written.map_err(output_error)
+        Ok(written?)
     }
 
     async fn delete_login_and_password(&self, login: &str) -> Result<(), CommandFailure> {
@@ -284,8 +280,7 @@ impl UsersContext<'_> {
             out.write_json(&json!({ "v": SCHEMA_VERSION, "deleted": login }))
         } else {
             out.write_line(&format!("deleted {login}"))
-        }
-        .map_err(output_error)?;
+        }?;
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_monitor::examine_boards;
@@ -29,7 +30,6 @@ use crate::cli::context::unreachable::{
     UnreachablePolicy, fail_if_hosts_are_missing, fail_if_unreachable, split_host_errors,
 };
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::output_error;
 use crate::report::{StatusMark, remove_control_characters, standard_output};
 
 #[derive(Debug, Args)]
@@ -129,7 +129,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
         unreachable,
         refused,
     };
-    print_checks(global, args, &document).map_err(output_error)?;
+    print_checks(global, args, &document)?;
 
     Ok(HostFindings {
         can_fix: checks.iter().any(|check| check.fix.is_some()),
@@ -205,7 +205,7 @@ fn print_checks(
     global: &GlobalArgs,
     args: &CheckArgs,
     document: &CheckDocument<'_>,
-) -> std::io::Result<()> {
+) -> OutputResult {
     let mut out = standard_output();
     if global.json {
         return out.write_json(document);

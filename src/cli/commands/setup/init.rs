@@ -7,6 +7,7 @@ use clap::{Args, ValueHint};
 use indexmap::IndexMap;
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{CountRule, ServiceVariant};
 use sdtd_inventory::nearest::quote_list;
@@ -27,7 +28,6 @@ use crate::cli::context::inventory_edit::write_inventory;
 use crate::cli::context::local_hosts::require_local_hosts;
 use crate::cli::context::questions::{OptionQuestion, QuestionMode};
 use crate::cli::error::usage_error;
-use crate::cli::output::output_error;
 use crate::report::{self, StatusMark, standard_output};
 
 /// The default number of hosts on this machine: the fewest that survive the loss of one.
@@ -93,7 +93,7 @@ pub fn run_init_command(global: &GlobalArgs, args: &InitArgs) -> Result<(), Comm
     let warnings = check_draft(global, args.inventory_file(), &text, &catalog)?;
 
     write_inventory(args.inventory_file(), &text)?;
-    print_inventory_summary(global, args, &draft, &warnings).map_err(output_error)
+    Ok(print_inventory_summary(global, args, &draft, &warnings)?)
 }
 
 /// Fails if the file exists, unless `--force` is given or the user agrees to overwrite it.
@@ -478,7 +478,7 @@ fn print_inventory_summary(
     args: &InitArgs,
     draft: &InventoryDraft,
     warnings: &Findings,
-) -> std::io::Result<()> {
+) -> OutputResult {
     let mut out = standard_output();
     if global.json {
         return out.write_json(&serde_json::json!({

@@ -8,13 +8,13 @@ use std::path::Path;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_model::OperatorSystem;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA_VERSION};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::local_hosts::require_local_hosts;
-use crate::cli::output::output_error;
 use crate::report::{StatusMark, count_noun, standard_output};
 
 struct Example {
@@ -90,7 +90,7 @@ pub(super) fn write_example(global: &GlobalArgs, name: &str) -> Result<(), Comma
         CommandFailure::new(FailureKind::Failed, problem)
     })?;
 
-    print_summary(global, example).map_err(output_error)
+    Ok(print_summary(global, example)?)
 }
 
 /// Writes to a staging directory and renames it, so that an interruption leaves no partial example.
@@ -109,7 +109,7 @@ fn write_folder(example: &Example) -> io::Result<()> {
     fs::rename(folder, example.name)
 }
 
-fn print_summary(global: &GlobalArgs, example: &Example) -> io::Result<()> {
+fn print_summary(global: &GlobalArgs, example: &Example) -> OutputResult {
     let mut out = standard_output();
     let name = example.name;
     if global.json {

@@ -22,7 +22,6 @@ use crate::cli::context::inventory::{OpenedInventory, open_inventory, open_inven
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_hosts_are_missing};
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::output_error;
 use crate::report::standard_output;
 
 use super::saved_plan::SavedPlan;
@@ -143,7 +142,7 @@ fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> CommandResul
         }
         out.write_diff(text.trim_end())
     };
-    printed.map_err(output_error)?;
+    printed?;
 
     if args.check && !plan.is_empty() {
         return Err(CommandError::Reported(FailureKind::Pending));

@@ -24,7 +24,7 @@ use crate::cli::context::operator::ask_to_continue;
 use crate::cli::context::resources::create_drivers;
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::{CommandError, CommandResult, usage_error};
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::report::{StatusLine, bench_text, standard_output};
 
 /// The file in a cluster's state folder that keeps the benchmark results.
@@ -135,8 +135,7 @@ pub(crate) async fn run_bench_command(global: &GlobalArgs, args: &BenchArgs) -> 
     );
     if global.json {
         return Ok(standard_output()
-            .write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "results": results }))
-            .map_err(output_error)?);
+            .write_json(&serde_json::json!({ "v": SCHEMA_VERSION, "results": results }))?);
     }
     print_text(&bench_text::format_history(&results))?;
     Ok(())
@@ -191,7 +190,7 @@ async fn confirm_and_measure(
         },
     };
     bench.run(&placement).await.map_err(|problem| {
-        if run.session.stop.is_requested() {
+        if run.session.stop.is_cancelled() {
             CommandFailure::new(FailureKind::Interrupted, problem).into()
         } else {
             problem.into()
@@ -209,11 +208,9 @@ fn print_and_keep_result(
         .into_iter()
         .rfind(|earlier| earlier.workload == result.workload);
     if global.json {
-        standard_output()
-            .write_json(
-                &serde_json::json!({ "v": SCHEMA_VERSION, "result": result, "previous": previous }),
-            )
-            .map_err(output_error)?;
+        standard_output().write_json(
+            &serde_json::json!({ "v": SCHEMA_VERSION, "result": result, "previous": previous }),
+        )?;
     } else {
         print_text(&bench_text::format_result(result, previous.as_ref()))?;
     }

@@ -17,7 +17,7 @@ use sdtd_packages::{
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::trust::ask_consent;
 use crate::cli::context::user_folders::UserFolders;
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::output_file::{FileAccess, write_output_file};
 use crate::report::{count_noun, print_note, standard_output};
 
@@ -105,7 +105,7 @@ pub(crate) async fn run_lock_requirements_command(
         .collect::<Vec<_>>();
     if global.json {
         let result = serde_json::json!({ "file": lock_file, "packages": count, "wheels": wheels });
-        return standard_output().write_json(&result).map_err(output_error);
+        return Ok(standard_output().write_json(&result)?);
     }
     for wheel in wheels {
         print_text(&format!("{}: added; keep it in git", wheel.display()))?;
@@ -146,7 +146,7 @@ async fn lock_jars(
     let count = lock.jars.len();
     if global.json {
         let result = serde_json::json!({ "file": lock_file, "packages": count });
-        return standard_output().write_json(&result).map_err(output_error);
+        return Ok(standard_output().write_json(&result)?);
     }
     let jars = count_noun(count, "jar");
     print_text(&format!("{}: {jars} locked", lock_file.display()))

@@ -7,7 +7,7 @@ use clap::Command;
 use crate::failure::CommandFailure;
 
 use crate::cli::help;
-use crate::cli::output::output_error;
+use crate::report::OutputError;
 
 /// Writes a page for the command line `root`, and one for each of its commands, into a folder that
 /// exists.
@@ -16,5 +16,5 @@ pub fn run_manual_command(root: Command, folder: &Path) -> Result<(), CommandFai
         .disable_help_subcommand(true)
         .after_long_help(crate::exit_code::EXIT_CODES)
         .mut_subcommands(|command| help::add_command_help(command, "", ""));
-    clap_mangen::generate_to(root, folder).map_err(output_error)
+    Ok(clap_mangen::generate_to(root, folder).map_err(OutputError::from)?)
 }

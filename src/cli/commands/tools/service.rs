@@ -9,6 +9,7 @@ use serde_json::json;
 use tracing::debug;
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_catalog::service_name_of_folder;
 use sdtd_inventory::{FindingSeverity, FindingStyle, Findings};
 use sdtd_model::event::SCHEMA_VERSION;
@@ -24,7 +25,6 @@ use crate::cli::context::inventory::{load_catalog, open_inventory_offline};
 use crate::cli::context::questions::{OptionQuestion, QuestionMode};
 use crate::cli::context::resources::create_drivers;
 use crate::cli::error::{CommandError, CommandResult, usage_error};
-use crate::cli::output::output_error;
 use crate::report::{StatusMark, adopt_colors, count_noun, standard_output};
 
 /// The package that runs the sample program of a new service.
@@ -125,7 +125,7 @@ fn create_service(global: &GlobalArgs, args: &NewServiceArgs) -> Result<(), Comm
             format!("  sdtd deploy --templates {}", args.dir.display()),
         ])
     };
-    printed.map_err(output_error)
+    Ok(printed?)
 }
 
 fn ask_for_skeleton(
@@ -268,7 +268,7 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
         ));
     }
 
-    print_findings(global, &results).map_err(output_error)?;
+    print_findings(global, &results)?;
     if results
         .iter()
         .flat_map(|(_, files)| files)
@@ -279,7 +279,7 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
     Ok(())
 }
 
-fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> std::io::Result<()> {
+fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> OutputResult {
     let mut out = standard_output();
     if global.json {
         let files: Vec<&Findings> = results.iter().flat_map(|(_, files)| files).collect();
@@ -341,14 +341,14 @@ fn print_service_files(
             "add the service under `services:`, or name another host with `--only`",
         ));
     }
-    print_rendered_files(&global, &instances).map_err(output_error)
+    Ok(print_rendered_files(&global, &instances)?)
 }
 
 /// Prints the files with their secrets masked.
 fn print_rendered_files(
     global: &GlobalArgs,
     instances: &[(InstanceId, Vec<DesiredFile>)],
-) -> std::io::Result<()> {
+) -> OutputResult {
     let mut out = standard_output();
     for (id, files) in instances {
         for file in files {

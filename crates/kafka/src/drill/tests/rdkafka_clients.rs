@@ -126,7 +126,7 @@ fn run_load(client: &Arc<dyn LoadClient>, fault: impl FnOnce()) -> LoadRecord {
     wait_for_more_acks(&record, 50);
     fault();
     wait_for_more_acks(&record, 150);
-    stop.request();
+    stop.cancel();
 
     running.join().unwrap().unwrap();
     LoadRecord::read(&record).unwrap()

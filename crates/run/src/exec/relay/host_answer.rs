@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_model::id::HostName;
 use sdtd_plan::RelayChain;
 
+use sdtd_model::syntax::AccountName;
+
 /// What a host reports about itself before packages are passed on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RelayHostAnswer {
@@ -33,7 +35,9 @@ impl RelayHostAnswer {
     pub fn read_line(&mut self, line: &str) -> bool {
         let fields: Vec<&str> = line.split(' ').collect();
         match fields[..] {
-            ["@fan", "user", name] if is_login_name(name) => self.user = name.to_owned(),
+            ["@fan", "user", name] if name.parse::<AccountName>().is_ok() => {
+                self.user = name.to_owned()
+            }
             ["@fan", "port", port] => self.port = port.parse().ok(),
             ["@fan", "address", address] if is_ip_address(address) => {
                 self.addresses.insert(address.to_owned());
@@ -61,12 +65,6 @@ impl RelayHostAnswer {
         let all = self.addresses.iter().map(String::as_str);
         all.filter(move |a| local || !(a.starts_with("127.") || *a == "::1"))
     }
-}
-
-/// Another host passes the name to its ssh, which may expand it in a `ProxyCommand`.
-fn is_login_name(text: &str) -> bool {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-@".contains(c);
-    text.len() <= 256 && !text.starts_with('-') && text.chars().all(is_allowed)
 }
 
 fn is_ip_address(text: &str) -> bool {

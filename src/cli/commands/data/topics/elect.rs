@@ -17,7 +17,6 @@ use crate::cli::context::run::{CommandRun, RootNeed, begin_run_with};
 use crate::cli::context::service_handle::ServiceHandle;
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::CommandResult;
-use crate::cli::output::output_error;
 use crate::report::{self, standard_output};
 
 #[derive(Debug, Clone, Args)]
@@ -131,7 +130,7 @@ fn print_planned_leaders(
     found: &[LeaderlessPartition],
 ) -> Result<(), CommandFailure> {
     if global.json {
-        return standard_output().write_json(&found).map_err(output_error);
+        return Ok(standard_output().write_json(&found)?);
     }
 
     let rows: Vec<Vec<String>> = found.iter().map(partition_row).collect();
@@ -143,15 +142,12 @@ fn print_planned_leaders(
         "End offset",
         "Other end offsets",
     ];
-    standard_output()
-        .write_table(&head, &rows)
-        .map_err(output_error)?;
-    standard_output()
+    standard_output().write_table(&head, &rows)?;
+    Ok(standard_output()
         .write_lines(&[
             "These partitions have no leader. Acknowledged messages that only the last replicas in sync had are lost for good,".to_owned(),
             "even if these replicas come back: they copy the new leader then.".to_owned(),
-        ])
-        .map_err(output_error)
+        ])?)
 }
 
 fn partition_row(partition: &LeaderlessPartition) -> Vec<String> {
@@ -228,7 +224,7 @@ async fn print_new_leaders(
 ) -> Result<(), CommandFailure> {
     let now = service.find_topic(topic).await?;
     if global.json {
-        return standard_output().write_json(&now).map_err(output_error);
+        return Ok(standard_output().write_json(&now)?);
     }
 
     let own_partitions = now.partitions.iter();
@@ -240,7 +236,7 @@ async fn print_new_leaders(
         format!("The leader of {topic}-{} is {leader}.", p.index)
     };
     let lines: Vec<String> = own_partitions.map(format_leader).collect();
-    standard_output().write_lines(&lines).map_err(output_error)
+    Ok(standard_output().write_lines(&lines)?)
 }
 
 #[cfg(test)]

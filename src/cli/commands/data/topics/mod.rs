@@ -34,7 +34,6 @@ use crate::cli::context::service_handle::ServiceHandle;
 use crate::cli::context::topic_lookup::take_topic;
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::CommandResult;
-use crate::cli::output::output_error;
 use crate::report::{self, standard_output};
 
 use self::elect::{ElectArgs, join_ids, run_elect_command};
@@ -351,7 +350,7 @@ fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
 
 fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), CommandFailure> {
     if global.json {
-        return standard_output().write_json(&topics).map_err(output_error);
+        return Ok(standard_output().write_json(&topics)?);
     }
 
     let in_sync = |t: &TopicInfo| {
@@ -375,12 +374,10 @@ fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), Command
         ]
     };
     let rows: Vec<Vec<String>> = topics.iter().map(topic_row).collect();
-    standard_output()
-        .write_table(
-            &["Topic", "Partitions", "Replication", "State", "Settings"],
-            &rows,
-        )
-        .map_err(output_error)
+    Ok(standard_output().write_table(
+        &["Topic", "Partitions", "Replication", "State", "Settings"],
+        &rows,
+    )?)
 }
 
 fn print_topic(
@@ -389,7 +386,7 @@ fn print_topic(
     hosts: &BrokerHosts,
 ) -> Result<(), CommandFailure> {
     if global.json {
-        return standard_output().write_json(topic).map_err(output_error);
+        return Ok(standard_output().write_json(topic)?);
     }
 
     let mut lines = vec![format!(
@@ -404,9 +401,7 @@ fn print_topic(
             .iter()
             .map(|(key, value)| report::remove_control_characters(&format!("  {key} = {value}"))),
     );
-    standard_output()
-        .write_lines(&lines)
-        .map_err(output_error)?;
+    standard_output().write_lines(&lines)?;
 
     let partition_row = |p: &sdtd_driver::PartitionInfo| {
         let leader = p
@@ -421,11 +416,10 @@ fn print_topic(
     };
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
     let mut out = standard_output();
-    out.write_table(&["Partition", "Leader", "Replicas", "In sync"], &rows)
-        .map_err(output_error)?;
+    out.write_table(&["Partition", "Leader", "Replicas", "In sync"], &rows)?;
 
     for note in hosts.blocked_partition_notes(topic) {
-        out.write_note(&note).map_err(output_error)?;
+        out.write_note(&note)?;
     }
     Ok(())
 }
@@ -606,7 +600,7 @@ fn show_planned_changes(
         if global.json {
             report::print_note(&out.secret_mask().mask_text(line));
         } else {
-            out.write_line(line).map_err(output_error)?;
+            out.write_line(line)?;
         }
     }
     Ok(())
@@ -624,7 +618,7 @@ fn print_outcome(
     } else {
         out.write_line(text)
     };
-    written.map_err(output_error)
+    Ok(written?)
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@ use serde::Serialize;
 
 use crate::failure::CommandFailure;
 
-use crate::cli::output::output_error;
 use crate::report::standard_output;
 
 #[derive(Serialize)]
@@ -18,7 +17,5 @@ struct DrillEventDocument<'a, T> {
 /// Prints an event of `sdtd drill` as a line of JSON.
 pub(super) fn print_event<T: Serialize>(event: &str, what: &T) -> Result<(), CommandFailure> {
     let v = sdtd_model::event::SCHEMA_VERSION;
-    standard_output()
-        .write_json_line(&DrillEventDocument { v, event, what })
-        .map_err(output_error)
+    Ok(standard_output().write_json_line(&DrillEventDocument { v, event, what })?)
 }

@@ -8,6 +8,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::OutputResult;
 use sdtd_catalog::Catalog;
 use sdtd_drill::{
     DrillContext, DrillOutcome, DrillReport, DrillSpec, FaultSpec, count_lost_messages, run_drill,
@@ -29,7 +30,7 @@ use crate::cli::context::resources::self_invocation;
 use crate::cli::context::run::{CommandRun, begin_run};
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::{output_error, print_text};
+use crate::cli::output::print_text;
 use crate::exit_code::exit_code;
 use crate::report::{
     StatusMark, count_noun, format_duration, is_answered_by_program, standard_output,
@@ -93,7 +94,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
             v: SCHEMA_VERSION,
             drills: &drills,
         };
-        return standard_output().write_json(&listed).map_err(output_error);
+        return Ok(standard_output().write_json(&listed)?);
     }
 
     let drill_row = |drill: &DrillSpec| {
@@ -101,9 +102,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
         vec![drill.name.clone(), drill.title.clone(), roles.join(", ")]
     };
     let rows: Vec<Vec<String>> = drills.iter().map(drill_row).collect();
-    standard_output()
-        .write_table(&["Drill", "What happens", "Target"], &rows)
-        .map_err(output_error)
+    Ok(standard_output().write_table(&["Drill", "What happens", "Target"], &rows)?)
 }
 
 /// Runs `sdtd drill run`.
@@ -231,12 +230,12 @@ async fn run_drills(
         let broken = reports
             .last()
             .is_some_and(|r| r.ended == DrillOutcome::Bad && r.recovery_ms.is_none());
-        if context.stop.is_requested() || broken {
+        if context.stop.is_cancelled() || broken {
             break;
         }
     }
 
-    let kind = if context.stop.is_requested() {
+    let kind = if context.stop.is_cancelled() {
         Some(FailureKind::Interrupted)
     } else {
         failure_kind(&reports)
@@ -260,14 +259,14 @@ async fn run_drills(
         };
         print_event("drills", &document)?;
     } else {
-        print_reports(&reports).map_err(output_error)?;
+        print_reports(&reports)?;
     }
     kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
 }
 
 /// Saves a drill's result for `sdtd report`, unless the drill was skipped or interrupted.
 fn keep_for_reports(run: &CommandRun, drill: &DrillSpec, report: &DrillReport) {
-    if report.ended == DrillOutcome::NotHere || run.session.stop.is_requested() {
+    if report.ended == DrillOutcome::NotHere || run.session.stop.is_cancelled() {
         return;
     }
     if let Err(error) = report.to_past_drill(drill).append_to(&run.state_folder()) {
@@ -397,7 +396,7 @@ async fn drill_context(
     })
 }
 
-fn print_reports(reports: &[DrillReport]) -> std::io::Result<()> {
+fn print_reports(reports: &[DrillReport]) -> OutputResult {
     let mut out = standard_output();
     let headers = [
         "Drill",

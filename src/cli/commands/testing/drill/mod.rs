@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::failure::{CommandFailure, FailureKind};
+use crate::report::{OutputError, OutputResult};
 use sdtd_driver::drill::{
     LoadCheck, LoadPhase, LoadSpec, LoadStarted, LoadSummary, LoadVerdict, PreparedLoad, ReadPass,
     TimeWindow,
@@ -27,7 +28,6 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::run::{CommandRun, RootNeed, begin_run, begin_run_with};
 use crate::cli::context::unreachable::UnreachablePolicy;
 use crate::cli::error::{CommandError, CommandResult};
-use crate::cli::output::output_error;
 use crate::report::{StatusMark, count_noun, format_duration, standard_output};
 
 use self::event::print_event;
@@ -159,7 +159,7 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
 
     let loader = ready?;
     let begun = loader.started_event();
-    stop_on_signal(&stop).map_err(output_error)?;
+    stop_on_signal(&stop).map_err(OutputError::from)?;
     print_start(global, args, &begun)?;
     let summary = loader.run(stop).await.map_err(drill_failure)?;
     print_end(global, &summary)?;
@@ -217,7 +217,7 @@ fn print_start(
         begun.client,
         args.record.display()
     );
-    standard_output().write_line(&line).map_err(output_error)
+    Ok(standard_output().write_line(&line)?)
 }
 
 fn print_end(global: &GlobalArgs, summary: &LoadSummary) -> Result<(), CommandFailure> {
@@ -231,7 +231,7 @@ fn print_end(global: &GlobalArgs, summary: &LoadSummary) -> Result<(), CommandFa
         summary.read,
         format_duration(summary.took_ms)
     );
-    standard_output().write_line(&line).map_err(output_error)
+    Ok(standard_output().write_line(&line)?)
 }
 
 /// From now on, Ctrl-C, SIGTERM and the end of a piped standard input stop the load.
@@ -241,7 +241,7 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
         let (mut signal_stream, stop) = (signal(kind)?, stop.clone());
         tokio::spawn(async move {
             signal_stream.recv().await;
-            stop.request();
+            stop.cancel();
         });
     }
 
@@ -253,7 +253,7 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
         // The thread is detached, since the read may block forever.
         std::thread::spawn(move || {
             let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-            stop.request();
+            stop.cancel();
         });
     }
     Ok(())
@@ -273,11 +273,9 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
 
     let verdict = verdict?;
     if global.json {
-        standard_output()
-            .write_json(&verdict)
-            .map_err(output_error)?;
+        standard_output().write_json(&verdict)?;
     } else {
-        print_verdict(&verdict).map_err(output_error)?;
+        print_verdict(&verdict)?;
     }
     let bad = CommandError::Reported(FailureKind::Unverified);
     if verdict.good { Ok(()) } else { Err(bad) }
@@ -306,7 +304,7 @@ async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdic
     verdict.map_err(drill_failure)
 }
 
-fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
+fn print_verdict(verdict: &LoadVerdict) -> OutputResult {
     let mut out = standard_output();
     let phases: Vec<Vec<String>> = verdict.phases.iter().map(phase_row).collect();
     let headers = [
