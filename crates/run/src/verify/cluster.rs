@@ -171,6 +171,8 @@ mod tests {
 
     use serde_json::json;
 
+    use tokio::time::Instant;
+
     use super::*;
     use sdtd_driver::DriverRegistry;
     use sdtd_host::ConnectedHosts;
