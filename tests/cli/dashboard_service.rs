@@ -57,7 +57,7 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     );
     let on_two_hosts = format_inventory(&format!("on: [n1, n2], {settings}"));
     cli.write("idle/idle.sh", "exec sleep 600\n");
-    let app = "apps: { idle: { from: idle, run: [sh, idle.sh], on: [n3] } }\n";
+    let app = "apps: { idle: { from: idle, run: sh idle.sh, on: [n3] } }\n";
     let inventory = cli.write_inventory(&(on_two_hosts + app));
     cli.deploy(&inventory).assert_success();
     let [first, second] = [1, 2].map(|n| HostedDashboard(format!("127.99.1.{n}:7381")));

@@ -95,17 +95,20 @@ impl StatusSampler {
             if process == ProcessState::Frozen || process == ProcessState::Running && serves {
                 self.diagnosis.record_result(Ok(None));
                 last = None;
-            } else if last
-                .is_none_or(|(time, state)| state != process || time.elapsed() > DIAGNOSIS_LIFETIME)
+            } else if last.is_none_or(|(expiry, state)| state != process || Instant::now() > expiry)
             {
-                self.record_diagnosis(prober).await;
-                last = Some((Instant::now(), process));
+                let lifetime = self.record_diagnosis(prober).await;
+                last = Some((Instant::now() + lifetime, process));
             }
         }
     }
 
-    async fn record_diagnosis(&self, prober: &Prober) {
+    /// Returns how long the diagnosis holds.
+    async fn record_diagnosis(&self, prober: &Prober) -> Duration {
         let diagnosis = diagnose(prober, &self.host.paths, &self.instance, self.reads_logs).await;
+        // A unit that is stopped between two of its starts shows no change of its process.
+        let lifetime = DIAGNOSIS_LIFETIME / if diagnosis.is_crash_looping { 5 } else { 1 };
         self.diagnosis.record_result(Ok(Some(diagnosis)));
+        lifetime
     }
 }
