@@ -241,6 +241,12 @@ fn cluster_with(kind: FindingKind) -> ClusterSnapshot {
         Kind::ClusterDrifted => state.drift = Drift::Compared(vec!["a value".to_owned()]),
         Kind::DriftUnknown => state.drift = Drift::Unknown("no answer".to_owned()),
         Kind::ChangeOpen => state.notes.upgrades = note(),
+        Kind::InventoryOutdated => state.outdated = note().pop(),
+        Kind::RunUnderWay => {
+            let usage = first_usage(cluster);
+            usage.is_locked = true;
+            usage.lock_owner = Some(sdtd_host::lock::LockOwner::current_process("r1"));
+        }
         Kind::Leftovers => state.leaving = note(),
         Kind::SecurityNote => state.security = note(),
         Kind::VersionUnsupported => state.notes.unsupported = note(),

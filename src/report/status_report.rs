@@ -10,9 +10,10 @@ use sdtd_monitor::{
     ClusterSnapshot, DeploymentState, Finding, FindingKind, Severity, Source, capitalize,
     describe_backups, find_unit, is_healthy, list_notes, summarize,
 };
-use sdtd_plan::NewerVersion;
+use sdtd_plan::{Deployer, NewerVersion};
 use sdtd_plan_model::{ClusterView, InstanceView, JobsByEngine};
 use sdtd_run::Observed;
+use sdtd_run::teamwork::describe_deploy;
 use sdtd_run::verify::client_address;
 
 use super::connector_table::{ConnectorRow, connector_rows, write_connector_table};
@@ -94,6 +95,16 @@ struct BackupRow {
     overdue: bool,
 }
 
+/// The last deploy, in JSON.
+#[derive(Serialize)]
+struct DeployRow<'a> {
+    run: &'a str,
+    /// The Unix time at which it began.
+    time: u64,
+    #[serde(flatten)]
+    by: &'a Deployer,
+}
+
 /// The JSON output of `sdtd status`. The lists of notes are older than `findings`, and have parts
 /// of them.
 #[derive(Serialize)]
@@ -109,6 +120,8 @@ struct StatusDocument<'a> {
     boards: Vec<Problem>,
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<BackupRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_deploy: Option<DeployRow<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     deadlines: Vec<Problem>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -139,11 +152,12 @@ struct StatusDocument<'a> {
 }
 
 impl StatusReport<'_> {
-    /// Writes the sentence, the tables and the notes. Newer versions are only named on request.
+    /// Writes the sentence, the tables and the notes. Only a verbose report names newer versions, and
+    /// the reader's own last deploy.
     ///
     /// # Errors
     /// The I/O error if the output can't be written.
-    pub fn write_text(&self, out: &mut Output, names_newer_versions: bool) -> OutputResult {
+    pub fn write_text(&self, out: &mut Output, is_verbose: bool) -> OutputResult {
         out.write_wrapped(&summarize(
             self.view.cluster.as_str(),
             self.snapshot,
@@ -155,6 +169,14 @@ impl StatusReport<'_> {
             backups.filter(|_| self.notes_of(&[FindingKind::BackupOverdue]).is_empty())
         {
             out.write_wrapped(&format!("{}.", capitalize(&text)))?;
+        }
+
+        let state = self.snapshot.state.known();
+        let is_known = state.is_some_and(|s| s.has_made_last_deploy || s.outdated.is_some());
+        if let Some(deploy) = &self.observed.state.last_deploy
+            && (is_verbose || !is_known)
+        {
+            out.write_wrapped(&format!("Last deployed {}.", describe_deploy(deploy)))?;
         }
 
         out.write_line("")?;
@@ -180,7 +202,7 @@ impl StatusReport<'_> {
         for note in list_notes(self.findings).iter().chain(self.admission) {
             out.write_note(note)?;
         }
-        let state = self.snapshot.state.known().filter(|_| names_newer_versions);
+        let state = state.filter(|_| is_verbose);
         let newer = state.iter().flat_map(|state| &state.notes.newer);
         out.write_lines(&Vec::from_iter(newer.map(ToString::to_string)))
     }
@@ -224,6 +246,11 @@ impl StatusReport<'_> {
             blocked: self.notes_of(&[FindingKind::PartitionsOffline]),
             boards: of_boards.flat_map(Finding::to_problems).collect(),
             backup: self.backup_row(),
+            last_deploy: (self.observed.state.last_deploy.as_ref()).map(|deploy| DeployRow {
+                run: &deploy.run,
+                time: deploy.time,
+                by: &deploy.by,
+            }),
             deadlines: self
                 .notes_of(&[FindingKind::BackupOverdue, FindingKind::CertificateExpiring]),
             damaged: self.notes_of(&[FindingKind::FilesDamaged]),

@@ -23,6 +23,7 @@ pub const TESTS: &[ClusterTest] = cluster_tests!["lab", InLab;
     Long: sudo::prompts_and_errors_are_the_same_with_sudo_rs "tests/fixtures/lab-services",
     Long: sudo::kafka_is_operated_with_sudo_rs_and_rust_coreutils "kafka zookeeper dashboard drill",
     Long: custom_service::a_users_service_is_deployed_changed_and_removed "tests/fixtures/lab-services",
+    Lab: team::a_teammate_is_told_of_a_deploy_and_cannot_undo_it_by_accident "",
     Long: removal::postgresql_and_haproxy_are_added_and_removed_under_kafka_load "haproxy kafka postgresql zookeeper",
     Long: removal::removed_hbase_keeps_its_tables_until_its_data_is_deleted "hbase hdfs zookeeper",
     Long: removal::deleting_a_secured_kafka_removes_its_znodes "kafka zookeeper",

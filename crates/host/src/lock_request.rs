@@ -55,21 +55,19 @@ impl LockOwner {
             && !std::path::Path::new(&format!("/proc/{}", self.pid)).exists()
     }
 
+    /// Names the person, such as `ada on desk`.
+    #[must_use]
+    pub fn holder(&self) -> String {
+        let user = Some(self.user.as_str()).filter(|user| !user.is_empty());
+        format!("{} on {}", user.unwrap_or("somebody"), self.machine)
+    }
+
     /// Describes the owner for messages, with the seconds since it last renewed the lock.
     #[must_use]
     pub fn describe(&self, age_s: u64) -> String {
-        let Self {
-            user,
-            machine,
-            pid,
-            run,
-            ..
-        } = self;
-        let user = if user.is_empty() { "somebody" } else { user };
+        let (holder, Self { pid, run, .. }) = (self.holder(), self);
         let held_s = unix_time_seconds().saturating_sub(self.since);
-        format!(
-            "{user} on {machine} (process {pid}, run {run}) for {held_s} s, last renewed {age_s} s ago"
-        )
+        format!("{holder} (process {pid}, run {run}) for {held_s} s, last renewed {age_s} s ago")
     }
 }
 

@@ -580,6 +580,11 @@ error_codes! {
         cause: "A shorter retention applies to the data that a service has already, and a stored field keeps its type.",
         remedy: "Make a backup first if you need those data, or undo the change in the inventory.",
     }
+    InventoryOutdated "SDTD-PLAN-21" {
+        title: "This copy of the inventory has not seen the last deploy",
+        cause: "Somebody has deployed from another copy, and this one differs from it. If it still has the values that were replaced, its plan would undo that work, and `--yes` does not apply it.",
+        remedy: "Get the newer inventory, as with `git pull`. To undo that deploy on purpose, run the command at a terminal without `--yes`; or get the newer inventory, run `sdtd plan`, and then edit it.",
+    }
 
     DataMissing "SDTD-DATA-01" {
         title: "The data of an instance are missing",

@@ -8,6 +8,7 @@ use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
 use sdtd_driver::messaging::BrokerAddress;
+use sdtd_host::lock::LockOwner;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_plan::{BackupRecord, Subscription, UnfinishedRestores, Workloads};
 use sdtd_plan_model::{
@@ -89,6 +90,14 @@ impl ClusterSnapshot {
     pub fn has_active_run(&self) -> bool {
         let mut usages = self.hosts.iter().flat_map(|host| &host.usage);
         usages.any(|usage| usage.is_locked)
+    }
+
+    /// Returns the run that holds the cluster's lock, unless the lock is damaged.
+    #[must_use]
+    pub fn active_run(&self) -> Option<&LockOwner> {
+        let usages = self.hosts.iter().flat_map(|host| &host.usage);
+        let mut locked = usages.filter(|usage| usage.is_locked);
+        locked.find_map(|usage| usage.lock_owner.as_ref())
     }
 
     /// Returns the restores that have not ended, unless most responding hosts deny them.

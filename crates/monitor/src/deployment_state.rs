@@ -83,6 +83,10 @@ pub struct DeploymentState {
     pub security: Vec<Problem>,
     /// Whether the last change from this machine has ended before its verification passed.
     pub is_unverified: bool,
+    /// Why the inventory is outdated: it would undo a deploy that it has not seen.
+    pub outdated: Option<Problem>,
+    /// Whether the last deploy was made from this home.
+    pub has_made_last_deploy: bool,
     /// Why this machine's last scheduled backup has failed.
     pub backup_failure: Option<ScheduleFailure>,
     /// Why the user's command after that backup has failed.
@@ -135,6 +139,8 @@ impl DeploymentState {
             .filter(|(_, error)| !error.is_out_of_reach());
         let folder = &session.config.state_folder;
         let placement = session.planned_placement(observed);
+        let unseen = session.find_unseen_deploy(observed);
+        let last_deploy = observed.state.last_deploy.as_ref();
         Self {
             is_deployed: observed.facts.is_empty()
                 || observed.facts.values().any(|host| host.record.is_some()),
@@ -152,6 +158,10 @@ impl DeploymentState {
             leaving: observed.removed_host_notes(&placement),
             refused_members: placement.refused,
             is_unverified: VerificationMarker::in_folder(folder).is_set(),
+            outdated: unseen
+                .filter(|unseen| unseen.would_be_undone)
+                .map(|unseen| unseen.note),
+            has_made_last_deploy: last_deploy.is_some_and(|deploy| session.has_made(deploy)),
             backup_failure: read_backup_failure(folder),
             backup_command_failure: read_command_failure(folder),
             ..Self::default()

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sdtd_host::lock::LockOwner;
+
 use crate::board::BoardSigns;
 use crate::deadlines::HostDeadlines;
 
@@ -37,6 +39,7 @@ pub(crate) struct HostCounters {
     pub disk_size: f64,
     /// The seconds since a run renewed the cluster's lock; `None` if there is no lock.
     pub lock_age: Option<f64>,
+    pub lock_owner: Option<LockOwner>,
     /// The major and minor numbers of the devices under the data folders.
     pub data_devices: BTreeSet<(u64, u64)>,
     pub disks: BTreeMap<(u64, u64), DiskCounters>,
@@ -120,7 +123,11 @@ impl HostCounters {
             }
             (["board"], _) => self.board.add_line(text),
             (["deadline"], _) => self.deadlines.add_line(text),
-            (["lock"], _) => self.lock_age = Some(fields.number_at(0)),
+            (["lock"], _) => {
+                self.lock_age = Some(fields.number_at(0));
+                let owner = text.split_once(' ').map(|(_, owner)| owner);
+                self.lock_owner = owner.and_then(|owner| serde_json::from_str(owner).ok());
+            }
             (["unit"], unit) => {
                 let pids = fields.0.iter().skip(1).map(ToString::to_string);
                 self.units.insert(unit.to_owned(), pids.collect());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_host::lock::LEASE_SECONDS;
+use sdtd_host::lock::{LEASE_SECONDS, LockOwner};
 
 use crate::board::BoardSigns;
 use crate::deadlines::HostDeadlines;
@@ -52,6 +52,9 @@ pub struct HostUsage {
     /// Whether a run of sdtd holds the cluster's lock on this host.
     #[serde(default)]
     pub is_locked: bool,
+    /// The run that holds it, or held it last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_owner: Option<LockOwner>,
     /// The resource usage of each unit's processes, by unit name.
     #[serde(skip)]
     pub units: BTreeMap<String, ProcessUsage>,
@@ -94,7 +97,9 @@ impl HostUsage {
             memory_total_bytes: counters.memory_total as u64,
             disk_free_bytes: counters.disk_free.map(|bytes| bytes as u64),
             disk_size_bytes: counters.disk_size as u64,
-            is_locked: (counters.lock_age).is_some_and(|age| age <= LEASE_SECONDS as f64),
+            is_locked: (counters.lock_age).is_some_and(|age| age <= LEASE_SECONDS as f64)
+                && !(counters.lock_owner.as_ref()).is_some_and(LockOwner::is_known_dead),
+            lock_owner: counters.lock_owner.clone(),
             temperature_c: counters.temperature_c,
             board: counters.board.clone(),
             deadlines: counters.deadlines.clone(),

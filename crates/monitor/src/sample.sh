@@ -45,9 +45,9 @@ while [ -n "$is_once" ] || read -r _; do
   if [ $((count % 5)) = 0 ]; then deadlines=$(print_deadlines); fi
   count=$((count + 1))
   files='' lines=''
-  # While a run of sdtd holds the cluster's lock, report the seconds since its last renewal.
+  # While a run of sdtd holds the cluster's lock, report the seconds since its last renewal, and its owner.
   if [ -e "$state/lock/owner" ]; then
-    lines="lock:$(($(date +%s) - $(stat -c %Y "$state/lock/owner" || echo 0)))"
+    lines="lock:$(($(date +%s) - $(stat -c %Y "$state/lock/owner" || echo 0))) $(head -n 1 "$state/lock/owner" | head -c 1024)"
   fi
   for unit in $units; do
     find_processes "$unit"

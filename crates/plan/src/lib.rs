@@ -113,6 +113,7 @@ pub use records::previous_state::cluster_before_last_change;
 pub use render::certificates::certificate_paths;
 pub use state::backups::{BackupRecord, LastBackup, RecordedSchedule, is_past};
 pub use state::files::StateFile;
+pub use state::last_deploy::{Deployer, LastDeploy, SettingDigests, UnseenChanges};
 pub use state::moves::InterruptedMoves;
 pub use state::restores::{UnfinishedRestore, UnfinishedRestores};
 pub use state::{ClusterState, agree};

@@ -33,6 +33,7 @@ mod observed;
 pub mod prepare;
 mod session;
 mod state_writer;
+pub mod teamwork;
 pub mod tunnels;
 pub mod verify;
 

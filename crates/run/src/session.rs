@@ -29,6 +29,7 @@ use crate::error::RunError;
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use crate::fleet::{Fleet, host_state_paths};
 use crate::observed::Observed;
+use crate::teamwork::InventoryCopy;
 use crate::verify::Prober;
 
 /// The options and tools of a run. They are the same from its start to its end.
@@ -36,6 +37,8 @@ use crate::verify::Prober;
 pub struct RunConfig {
     /// The run's id, by which the cluster's lock names its owner.
     pub run_id: String,
+    /// The file that the inventory is from; `None` records no deploy, and compares with none.
+    pub inventory_copy: Option<InventoryCopy>,
     /// The service descriptors.
     pub catalog: Catalog,
     /// The clients for services' own protocols.

@@ -19,6 +19,7 @@ use sdtd_model::secret::secret_parts;
 use sdtd_model::security::SecretsSource;
 use sdtd_plan::{PlanInput, secrets_to_mask};
 use sdtd_run::fleet::assign_local_roots;
+use sdtd_run::teamwork::InventoryCopy;
 use sdtd_security::SecretStore;
 
 use crate::cli::args::global::GlobalArgs;
@@ -40,6 +41,8 @@ pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
 pub struct OpenedInventory {
     /// The validated inventory, with its warnings and its text.
     pub loaded: LoadedInventory,
+    /// The same, for the comparison with the last deploy.
+    pub copy: InventoryCopy,
     /// The operator's secrets.
     pub secret_store: SecretStore,
     /// The service descriptors, with those of the inventory's apps.
@@ -156,7 +159,7 @@ fn open_for(
         let loaded = sdtd_inventory::load_inventory(&path, text, &catalog, &env);
         loaded.map_err(|error| inventory_failure(global, &error))
     };
-    let mut loaded = read(first_text.as_deref())?;
+    let loaded = read(first_text.as_deref())?;
     let secret_store = secret_store.ok_or_else(|| {
         Problem::new(
             ErrorCode::InternalError,
@@ -165,10 +168,10 @@ fn open_for(
     })?;
 
     let text = edit(&catalog, &loaded.text)?;
-    if text != loaded.text {
-        let kind = FailureKind::Refused;
-        loaded = read(Some(&text)).map_err(|failure| failure.with_kind(kind))?;
-    }
+    let edited = (text != loaded.text).then(|| read(Some(&text))).transpose();
+    let edited = edited.map_err(|failure| failure.with_kind(FailureKind::Refused))?;
+    let copy = InventoryCopy::new(&loaded, edited.as_ref());
+    let mut loaded = edited.unwrap_or(loaded);
 
     catalog.add_apps(&loaded.cluster.apps).map_err(|e| {
         CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
@@ -197,6 +200,7 @@ fn open_for(
     Ok(OpenedInventory {
         secret_store,
         loaded,
+        copy,
         catalog,
         dirs,
         allowed_ssh_configs,

@@ -60,6 +60,10 @@ impl Operator for CommandOperator<'_> {
     async fn confirm(&mut self, confirmation: Confirmation) -> Result<Answer, OperatorError> {
         let answer = match confirmation {
             Confirmation::Plan => ask_yes_or_no(self.global, self.run).await?,
+            Confirmation::Undoing => {
+                let consequence = "This undoes a deploy that your inventory has not seen.";
+                ask_for_name(self.global, self.run, "undoing a deploy", consequence).await?
+            }
             Confirmation::Destruction => {
                 let consequence = "All of the above will be deleted.";
                 ask_for_name(self.global, self.run, "deleting the cluster", consequence).await?

@@ -129,6 +129,7 @@ pub(crate) async fn begin_run_with(
     let OpenedInventory {
         secret_store,
         loaded,
+        copy,
         catalog,
         dirs,
         allowed_ssh_configs,
@@ -179,6 +180,7 @@ pub(crate) async fn begin_run_with(
 
     let config = RunConfig {
         run_id: id.clone(),
+        inventory_copy: Some(copy),
         catalog,
         drivers: create_drivers(),
         package_cache: Arc::new(package_cache(global, &dirs, &loaded)),

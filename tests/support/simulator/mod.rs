@@ -239,6 +239,7 @@ impl Simulator {
             .with_user_packages(self.packages.path())
             .offline();
         let config = RunConfig {
+            inventory_copy: None,
             straggler_wait: None,
             run_id: RUN_ID.to_owned(),
             catalog: self.catalog.clone(),

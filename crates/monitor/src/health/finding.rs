@@ -119,6 +119,17 @@ impl Finding {
         self
     }
 
+    /// Replaces each next step that has this command.
+    pub(super) fn replace_help(&mut self, command: &str, step: &str) {
+        if self.help().contains(command) {
+            self.next_step = NextStep::Own(step.to_owned());
+        }
+        let steps = self.notes.iter_mut().filter_map(|note| note.help.as_mut());
+        for help in steps.filter(|help| help.contains(command)) {
+            step.clone_into(help);
+        }
+    }
+
     pub(super) fn with_other_help_if(mut self, condition: bool) -> Self {
         if condition {
             self.next_step = NextStep::Other;

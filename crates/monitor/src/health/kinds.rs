@@ -323,6 +323,13 @@ finding_kinds! {
             "Correct the cause. `sdtd watch` runs the command again by itself.",
             "Corrigez la cause. `sdtd watch` relance la commande de lui-même.",
         ),
+    /// This copy of the inventory would undo a deploy from another one. No step advises a deploy then.
+    InventoryOutdated: KindDefinition::new(Severity::Warning, ErrorCode::InventoryOutdated, Source::State, None)
+        .says("Your inventory is older than the last deploy", "Votre inventaire est plus ancien que le dernier déploiement")
+        .advises(
+            "Get the newer inventory first, as with `git pull`.",
+            "Récupérez d'abord l'inventaire récent, par exemple avec `git pull`.",
+        ),
     /// Files, settings or topics differ from the inventory (configuration drift).
     ClusterDrifted: warning(ErrorCode::NotDeployed, Source::Comparison, 0)
         .says("The cluster differs from its inventory", "Le cluster diffère de son inventaire")
@@ -350,6 +357,10 @@ finding_kinds! {
             "Aucune panne trouvée, mais les fichiers et les réglages ne sont pas vérifiés d'ici",
         )
         .advises("`sdtd status` on your machine checks everything.", "`sdtd status` sur votre machine vérifie tout."),
+    /// A run of sdtd holds the cluster's lock. No step advises a deploy then.
+    RunUnderWay: notice(ErrorCode::LockHeld)
+        .says("{subject} is changing the cluster", "{subject} modifie le cluster")
+        .advises("Wait until that run has ended.", "Attendez la fin de cette exécution."),
     /// An upgrade or a migration is not finalized, or addresses are not up to date.
     ChangeOpen: notice(ErrorCode::VersionNotFinalized)
         .says("A change waits for its next step", "Une modification attend son étape suivante")

@@ -17,6 +17,7 @@ mod kinds;
 mod messaging;
 mod outages;
 mod summary;
+mod teamwork;
 mod trends;
 mod workloads;
 
@@ -71,6 +72,7 @@ pub fn assess(evidence: Evidence<'_>) -> Vec<Finding> {
         findings.extend(deployment::judge_drift(snapshot, has_fault));
     }
 
+    teamwork::add_teammates_work(evidence, &mut findings);
     findings.sort_by_key(|finding| (finding.severity, finding.kind));
     findings
 }

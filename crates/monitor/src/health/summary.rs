@@ -26,6 +26,14 @@ pub fn is_healthy(findings: &[Finding]) -> bool {
 /// Returns the cluster's state in a sentence: the root causes first, then what clients can't do.
 #[must_use]
 pub fn summarize(cluster: &str, snapshot: &ClusterSnapshot, findings: &[Finding]) -> String {
+    let health = describe_health(cluster, snapshot, findings);
+    match findings.iter().find(|f| f.kind == FindingKind::RunUnderWay) {
+        Some(run) => format!("{health} Right now, {}.", run.sentence()),
+        None => health,
+    }
+}
+
+fn describe_health(cluster: &str, snapshot: &ClusterSnapshot, findings: &[Finding]) -> String {
     let of_severity =
         |severity| Vec::from_iter(findings.iter().filter(move |f| f.severity == severity));
     let (faults, unknown) = (of_severity(Severity::Fault), of_severity(Severity::Unknown));

@@ -26,6 +26,7 @@ use crate::placement::Placement;
 use crate::render::context::RenderContext;
 use crate::state::backups::{LastBackup, RecordedSchedule};
 use crate::state::files::StateFile;
+use crate::state::last_deploy::LastDeploy;
 use crate::state::moves::MoveList;
 use crate::state::previous::PreviousHostState;
 use crate::state::restores::UnfinishedRestores;
@@ -102,6 +103,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         UnfinishedRestores::path(&paths),
         LastBackup::path(&paths),
         RecordedSchedule::path(&paths),
+        LastDeploy::path(&paths),
         StoredSecrets::path(&paths),
         PreviousHostState::path(&paths),
         paths.relay_folder(),

@@ -5,7 +5,7 @@
 //! 2. A dependency matches only operations that are sorted earlier, so there are no cycles.
 //! 3. Files of instances whose start must wait are written meanwhile, in a wave of their own.
 //! 4. Services change only after all hosts have recorded the change. So an interrupted run has not
-//!    acted on what only a minority has, and the next run may ignore that (`hosts/majority.rs`).
+//!    acted on what only a minority has, and the next run may ignore that (`state/majority.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

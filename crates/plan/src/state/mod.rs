@@ -9,6 +9,7 @@ pub(crate) mod addresses;
 pub(crate) mod backups;
 mod data_folders;
 pub(crate) mod files;
+pub(crate) mod last_deploy;
 mod majority;
 pub(crate) mod moves;
 pub(crate) mod previous;
@@ -58,6 +59,8 @@ pub struct ClusterState {
     pub restores: restores::UnfinishedRestores,
     /// The last backup, and the schedule.
     pub backups: backups::HostBackupRecords,
+    /// Who deployed last; `None` if only a release that did not record that has.
+    pub last_deploy: Option<last_deploy::LastDeploy>,
     /// Each host's record, with the agreed state in the place of its claims (`reconciliation.rs`).
     pub(crate) records: BTreeMap<HostName, HostRecord>,
     /// The version of each service, unless hosts name different ones and none has a majority.
@@ -106,6 +109,7 @@ pub fn agree(cluster: &Cluster, catalog: &Catalog, facts: &Facts) -> ClusterStat
         moves: moves::agree_on_moves(&members),
         restores: restores::agree_on_restores(&members),
         backups: backups::agree_on_backups(&members),
+        last_deploy: last_deploy::agree_on_last_deploy(&members),
         undisputed_versions,
         renamed,
         data_folders,

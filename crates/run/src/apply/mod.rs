@@ -6,8 +6,8 @@
 //! 3. Lock the cluster, and read the hosts again (`recheck`). If a deployment needs another plan by
 //!    now, release the lock and ask about that one. Any other plan, and a saved one, is refused if
 //!    its hosts have changed.
-//! 4. Let the operator save the inventory and the secrets, admit this machine to the firewall, and
-//!    execute the plan.
+//! 4. Let the operator save the inventory and the secrets, admit this machine to the firewall,
+//!    record who deploys (`teamwork`), and execute the plan.
 //! 5. If it fails, roll back the services that ask for that (`failure_rollback`).
 //! 6. Otherwise verify the cluster and plan again, which must find nothing (`follow_up`). The lock
 //!    is still held: a run that waits for it would change what is being verified.
@@ -124,9 +124,9 @@ async fn attempt(
         return Attempt::Ended(finish_unchanged(session, &prepared).await);
     }
 
-    let confirmation = match prepared.request.action {
-        RequestedAction::Destroy(_) => Confirmation::Destruction,
-        _ => Confirmation::Plan,
+    let confirmation = match choose_confirmation(session, &prepared, operator) {
+        Ok(confirmation) => confirmation,
+        Err(failure) => return Attempt::Ended(RunOutcome::Refused(failure)),
     };
     match operator.confirm(confirmation).await {
         Ok(Answer::Yes) => {}
@@ -165,6 +165,31 @@ async fn attempt(
     }
 }
 
+/// Fails if the plan undoes a teammate's deploy, and nobody is there to read that.
+fn choose_confirmation(
+    session: &Session,
+    prepared: &PreparedPlan,
+    operator: &dyn Operator,
+) -> Result<Confirmation, RunError> {
+    if matches!(prepared.request.action, RequestedAction::Destroy(_)) {
+        return Ok(Confirmation::Destruction);
+    }
+    let undoes = FollowUp::of_request(&prepared.request) == FollowUp::VerifyAndPlan
+        && (session.find_unseen_deploy(&prepared.observed))
+            .is_some_and(|unseen| unseen.would_be_undone);
+    if !undoes {
+        return Ok(Confirmation::Plan);
+    }
+    if operator.reads_warnings() {
+        return Ok(Confirmation::Undoing);
+    }
+
+    let cause = "this plan undoes a deploy that your copy of the inventory has not seen";
+    let help = "get the newer inventory, as with `git pull`. To undo that deploy on purpose, run this at a terminal without `--yes`";
+    let problem = Problem::new(ErrorCode::InventoryOutdated, cause);
+    Err(RunError::refused(problem.with_help(help)))
+}
+
 /// Adds to the plan's warnings what its restarts make unavailable, or fails if nobody accepts that.
 async fn warn_of_outages(
     session: &Session,
@@ -188,6 +213,9 @@ async fn finish_unchanged(session: &Session, prepared: &PreparedPlan) -> RunOutc
     admit_this_machine(session, prepared).await;
 
     let follow_up = FollowUp::of_request(&prepared.request);
+    if follow_up == FollowUp::VerifyAndPlan {
+        session.correct_own_deploy(&prepared.observed).await;
+    }
     let marker = VerificationMarker::in_folder(&session.config.state_folder);
     if follow_up == FollowUp::VerifyAndPlan && marker.is_set() {
         let cause = "the last change was not verified; verifying it now";
@@ -215,6 +243,9 @@ async fn execute(session: &Session, prepared: PreparedPlan, lock: &ClusterLock) 
     let engines = job_recovery::list_restarted_engines(session, &prepared.plan);
 
     admit_this_machine(session, &prepared).await;
+    if follow_up == FollowUp::VerifyAndPlan {
+        session.record_deploy(&prepared.observed).await;
+    }
     if follow_up.verifies() {
         VerificationMarker::in_folder(&session.config.state_folder).set();
     }

@@ -40,6 +40,8 @@ pub trait Operator {
 pub enum Confirmation {
     /// A plan, for which a yes is enough.
     Plan,
+    /// A plan that undoes a deploy which this copy of the inventory has not seen.
+    Undoing,
     /// The removal of the whole cluster, which must not be confirmed out of habit.
     Destruction,
 }

@@ -237,6 +237,7 @@ async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
     let hosts = opened.loaded.cluster.hosts.values().cloned().collect();
     let config = RunConfig {
         catalog: opened.catalog,
+        inventory_copy: Some(opened.copy),
         ..RunConfig::clone(&run.session.config)
     };
     run.session = Session {
