@@ -8,8 +8,6 @@ use std::collections::BTreeSet;
 use minijinja::Value;
 use tracing::debug;
 
-use x509_parser::pem::Pem;
-
 use sdtd_catalog::descriptor::{FileChangeAction, RoleTlsSpec};
 use sdtd_catalog::{DynamicKeys, RenderError, RoleSpec, hook_environment};
 use sdtd_facts::HostFacts;
@@ -222,9 +220,12 @@ impl RenderContext<'_> {
 /// Returns the Unix time at which a chain's earliest certificate expires; `None` if the text has
 /// no readable certificate. Other blocks, such as keys, are skipped.
 fn find_earliest_expiry(pem: &str) -> Option<u64> {
-    let blocks = Pem::iter_from_buffer(pem.as_bytes()).map_while(Result::ok);
-    let times =
-        blocks.filter_map(|block| Some(block.parse_x509().ok()?.validity().not_after.timestamp()));
+    // Unlike the reader of x509-parser, this one also takes a text whose line breaks became spaces.
+    let blocks = pem::parse_many(pem).ok()?;
+    let times = blocks.iter().filter_map(|block| {
+        let (_, certificate) = x509_parser::parse_x509_certificate(block.contents()).ok()?;
+        Some(certificate.validity().not_after.timestamp())
+    });
     Some(times.min()?.max(0).unsigned_abs())
 }
 
