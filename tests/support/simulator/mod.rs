@@ -29,7 +29,7 @@ use std::sync::{Arc, Mutex};
 use sdtd_catalog::Catalog;
 use sdtd_driver::DriverRegistry;
 use sdtd_host::RemoteHost;
-use sdtd_inventory::{Cluster, Host, HostReplacement};
+use sdtd_inventory::{Cluster, Host};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
@@ -199,12 +199,7 @@ impl Simulator {
 
     /// Creates the session of a new run, with all hosts connected.
     pub fn create_session(&self) -> (Session, CollectedEvents) {
-        let mut cluster = self.cluster();
-        if let Some((old, by)) = self.replacement.clone() {
-            let replacement = HostReplacement { by, gone: false };
-            cluster.replaced.insert(old, replacement);
-        }
-
+        let cluster = self.cluster();
         let fake = |host: &HostName| {
             (
                 host.clone(),
@@ -540,9 +535,7 @@ impl Simulator {
     pub async fn assert_converged(&mut self) {
         let was_repair = self.replace.is_some() || !self.reinitialize.is_empty();
         self.reinitialize.clear();
-        let (mut session, mut collected) = self.create_session();
-        // The next run is a plain deploy, which knows of replaced hosts from the records alone.
-        session.inventory.replaced.clear();
+        let (session, mut collected) = self.create_session();
         let next = prepare_plan(&session, &Request::default(), PackagePolicy::OnlyName)
             .await
             .unwrap_or_else(|e| panic!("planning fails after the run: {e}"));
