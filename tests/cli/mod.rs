@@ -28,7 +28,7 @@ mod secrets;
 mod service;
 mod service_guide;
 mod support;
-pub mod team;
+mod team;
 mod terminal;
 mod timings;
 mod true_status;

@@ -22,4 +22,5 @@ pub mod rendered;
 pub mod service_cases;
 pub mod simulator;
 pub mod ssh_servers;
+pub mod team;
 pub mod timeout;
