@@ -128,7 +128,8 @@ impl SshOptions {
     fn own_settings(&self) -> Result<String, SshConfigError> {
         require_plain("the address", &self.destination, is_host)?;
 
-        let mut text = "Host *\n".to_owned();
+        // ssh reads the same file for a jump host, which has a login of its own.
+        let mut text = format!("Host {}\n", self.destination);
         if let Some(user) = &self.user {
             require_plain("the user", user, is_user)?;
             let _ = writeln!(text, "  User {user}");
@@ -146,6 +147,7 @@ impl SshOptions {
             require_plain("`ssh.kex`", kex, |text| has_only(text, "@._-,*+^"))?;
             let _ = writeln!(text, "  KexAlgorithms {kex}");
         }
+        text.push_str("Host *\n");
         text.extend(FIXED_SETTINGS.map(|setting| format!("  {setting}\n")));
         Ok(text)
     }
@@ -398,6 +400,32 @@ mod tests {
         }
         assert!(!is_host("-oProxyCommand") && !is_host("ssh://a") && !is_user("$TOKEN"));
         assert!(is_user("corp\\me") && is_user("board$"));
+    }
+
+    #[test]
+    fn the_inventorys_login_is_not_that_of_a_jump_host() {
+        sdtd_testkit::require_programs(&["ssh"]);
+        let folder = tempfile::tempdir().unwrap();
+        let options = SshOptions {
+            destination: "Pi1.local".to_owned(),
+            user: Some("pi".to_owned()),
+            port: Some(2222),
+            ..options_with_config(folder.path(), "Host gate\n  User ada\n")
+        };
+        let written = folder.path().join("written");
+        std::fs::write(&written, options.configuration().unwrap()).unwrap();
+
+        for (host, lines) in [
+            ("Pi1.local", ["user pi", "port 2222", "forwardagent no"]),
+            ("gate", ["user ada", "port 22", "serveraliveinterval 5"]),
+        ] {
+            let mut ssh = std::process::Command::new("ssh");
+            let output = ssh.arg("-F").arg(&written).args(["-G", host]).output();
+            let text = String::from_utf8(output.unwrap().stdout).unwrap();
+            for line in lines {
+                assert!(text.lines().any(|own| own == line), "{host}: {line}");
+            }
+        }
     }
 
     #[test]

@@ -17,6 +17,8 @@ use openssh::{ControlPersist, KnownHosts, Session, SessionBuilder, Stdio};
 use tokio::sync::{Mutex, RwLock, Semaphore};
 use tracing::debug;
 
+use sdtd_model::retry::Retry;
+
 use sdtd_model::dialer::BoxedStream;
 
 use super::host_error::{HostError, connection_lost};
@@ -378,13 +380,14 @@ async fn open_session(
     let began = Instant::now();
     let destination = &options.destination;
     debug!(%destination, user = options.user, port = options.port, "connecting");
-    let session = SessionBuilder::default()
+    let mut builder = SessionBuilder::default();
+    builder
         .known_hosts_check(check)
         .config_file(&config)
         .control_directory(claim.map_or(directory, SocketNameClaim::socket_folder))
         .control_persist(ControlPersist::IdleFor(idle_seconds))
-        .connect_timeout(Duration::from_secs(10))
-        .connect_mux(destination)
+        .connect_timeout(Duration::from_secs(10));
+    let session = connect_when_admitted(&builder, destination)
         .await
         .inspect_err(|error| debug!(%destination, error = %join_causes(error), "could not connect"))
         .map_err(|error| classify_error(options, &error))?;
@@ -395,6 +398,33 @@ async fn open_session(
         Some(claim) => claim
             .keep_session(session)
             .map_err(persistent_connection_error),
+    }
+}
+
+/// Connects, and tries again while the server hangs up at once. sshd does that when too many logins
+/// are under way (`MaxStartups`), as on a jump host. A host that is off fails later, and is not
+/// tried again.
+async fn connect_when_admitted(
+    builder: &SessionBuilder,
+    destination: &str,
+) -> Result<Session, openssh::Error> {
+    let mut retry = Retry::new("an SSH login", Duration::from_millis(200))
+        .doubling_up_to(Duration::from_secs(2))
+        .attempts(6);
+    loop {
+        let began = Instant::now();
+        let error = match builder.connect_mux(destination).await {
+            Ok(session) => return Ok(session),
+            Err(error) => error,
+        };
+        let said = join_causes(&error);
+        let is_turned_away = began.elapsed() < Duration::from_secs(1)
+            && ["Connection closed by", "Connection reset by"]
+                .iter()
+                .any(|text| said.contains(text));
+        if !is_turned_away || !retry.pause_after(said).await {
+            return Err(error);
+        }
     }
 }
 
