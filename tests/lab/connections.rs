@@ -43,6 +43,80 @@ pub fn hosts_are_reached_through_a_jump_host(lab: &mut Lab) {
     );
 }
 
+/// The jump host has a login of its own, and turns away each login while another is under way.
+pub fn a_busy_jump_host_has_its_own_login(lab: &mut Lab) {
+    lab.reset_hosts();
+    lab.on(
+        "pi1",
+        "useradd -m -p '*' gate && cp -r ~pi/.ssh ~gate/ && chown -R gate ~gate/.ssh && \
+         sed -i '1i MaxStartups 2' /etc/ssh/sshd_config && systemctl restart ssh",
+    );
+    let cli = Cli::new();
+    let config = format!(
+        "Host 10.77.0.1\n  User gate\nHost 10.77.0.* !10.77.0.1\n  ProxyJump 10.77.0.1\nHost *\nInclude {}\n",
+        ssh_config().display()
+    );
+    let config = cli.write("jump_config", &config);
+    cli.write_inventory(&format!(
+        "cluster: lab\nssh: {{ user: pi, config: {} }}\n\
+         hosts: {{ pi2: 10.77.0.2, pi3: 10.77.0.3, pi4: 10.77.0.4, pi5: 10.77.0.5 }}\n\
+         services: {{ zookeeper: {{}} }}\n",
+        config.display()
+    ));
+    cli.run(&["plan", "--yes", "--patience", "10"])
+        .assert_success();
+    let logins = lab.on(
+        "pi1",
+        "journalctl -q -o cat | grep -c 'Accepted publickey for gate' || true",
+    );
+    assert_eq!(logins.trim(), "4");
+}
+
+/// Each lookup of a name that is gone blocks sshd for five seconds, and the service has many ports.
+pub fn a_spare_replaces_a_host_whose_name_is_gone(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::on_laptop();
+    let ports = Vec::from_iter((0..13).map(|n| format!("p{n}: {}", 7600 + n))).join(", ");
+    let descriptor = format!(
+        "{{ title: Idler, versions: {{ '1': {{}} }}, roles: {{ server: {{ ports: {{ {ports} }}, \
+         count: {{ key: {{ name: servers, default: 3 }} }}, run: {{ command: [/bin/sleep, '900'] }} }} }} }}"
+    );
+    cli.write("my/idler/service.yaml", &descriptor);
+    let inventory = cli.write_inventory(&format!(
+        "cluster: lab\nssh: {{ config: {} }}\nhosts:\n  pi1: pi1.local\n  pi2: pi2.local\n  pi3: pi3.local\n\
+         services: {{ idler: {{}} }}\n",
+        ssh_config().display()
+    ));
+    let run = |line: &str| {
+        cli.run(&Vec::from_iter(line.split(' ').chain([
+            "--templates",
+            "my",
+            "--yes",
+        ])))
+    };
+    run("deploy").assert_success();
+    lab.run(&["kill", "pi1"]);
+
+    for command in ["stop", "start", "restart"] {
+        run(&format!("{command} --only pi2")).assert_success();
+    }
+    run("replace pi1 --with pi4")
+        .assert_code(2)
+        .assert_contains(&["--with pi4=ADDRESS"]);
+    run("replace pi1 --with pi2=pi4.local")
+        .assert_code(2)
+        .assert_contains(&["pi2 at pi2.local"]);
+    run("replace pi1 --with pi4=pi4.local").assert_success();
+    let text = std::fs::read_to_string(inventory).unwrap();
+    assert!(
+        text.contains("pi4: pi4.local") && !text.contains("pi1"),
+        "{text}"
+    );
+    run("status")
+        .assert_success()
+        .assert_contains(&["idler.server@pi4"]);
+}
+
 /// Runs the conformance scenarios on a lab host, and compares it with a fake and a local host.
 pub fn steps_over_ssh_behave_as_on_fake_hosts(lab: &mut Lab) {
     lab.reset_hosts();

@@ -173,8 +173,8 @@ fn check_changes(cli: &Cli) {
         .assert_success()
         .assert_contains(&["pi1", "not locked"]);
 
-    // `stop` and `start` skip the unreachable host, and report that with exit code 3.
-    run(cli, "stop --only kafka.broker@pi2").assert_code(3);
+    // Only a command that leaves something undone on the unreachable host exits with 3.
+    run(cli, "stop --only kafka.broker@pi2").assert_success();
     run(cli, "start")
         .assert_code(3)
         .assert_contains(&["other hosts: done"]);

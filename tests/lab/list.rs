@@ -14,6 +14,8 @@ pub const TESTS: &[ClusterTest] = cluster_tests!["lab", InLab;
     Long: unreachable_hosts::a_host_that_is_off_is_deployed_when_it_returns "kafka zookeeper",
     Long: foreign_files::other_installations_are_reported_and_left_untouched "kafka zookeeper",
     Long: foreign_files::a_second_cluster_needs_a_prefix "kafka zookeeper",
+    Long: connections::a_busy_jump_host_has_its_own_login "zookeeper",
+    Long: connections::a_spare_replaces_a_host_whose_name_is_gone "",
     Long: persistent_connections::connections_are_reused_between_runs "kafka zookeeper",
     Long: confirmation::a_plan_is_checked_again_after_a_long_prompt "zookeeper",
     Lab: host_faults::a_port_in_use_is_reported_before_any_change "kafka zookeeper",

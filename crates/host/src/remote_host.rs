@@ -4,10 +4,12 @@
 //! result, usually because the connection was lost or sudo refused.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use sdtd_facts::{FactsRequest, HostFacts};
 use sdtd_model::dialer::BoxedStream;
+use sdtd_model::format::shell::quote;
 use sdtd_plan_model::{InstanceView, Step};
 
 use super::host_error::HostError;
@@ -19,6 +21,9 @@ use super::running_command::RunningCommand;
 use super::shell_host::{CommandChannel, ShellHost};
 use super::step_result::{HookResult, StepResult};
 use super::step_script::HostStatePaths;
+
+/// How long a host may take to look up a name; a resolver tries several servers in turn.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A host that sdtd reads facts from, and changes.
 #[allow(clippy::large_enum_variant, reason = "only tests have the small one")]
@@ -88,18 +93,40 @@ impl RemoteHost {
     }
 
     /// Dials all `ports` concurrently, and returns the first in the list that accepts in time.
+    ///
+    /// # Errors
+    /// When this host can't be asked.
     pub async fn find_reachable_port(
         &self,
         address: &str,
         ports: &[u16],
         within: Duration,
-    ) -> Option<u16> {
+    ) -> Result<Option<u16>, HostError> {
+        let Some(address) = self.look_up(address).await? else {
+            return Ok(None);
+        };
         let tries = ports.iter().map(async |port| {
-            let dialled = tokio::time::timeout(within, self.dial(address, *port)).await;
+            let dialled = tokio::time::timeout(within, self.dial(&address, *port)).await;
             matches!(dialled, Ok(Ok(_))).then_some(*port)
         });
         let results = futures_util::future::join_all(tries).await;
-        results.into_iter().flatten().next()
+        Ok(results.into_iter().flatten().next())
+    }
+
+    /// Returns the address that this host finds for a name. sshd would look it up for each port,
+    /// and meanwhile answer nothing: a `.local` name that is gone takes five seconds each time.
+    async fn look_up(&self, name: &str) -> Result<Option<String>, HostError> {
+        if matches!(self, Self::Fake(_)) || name.parse::<IpAddr>().is_ok() {
+            return Ok(Some(name.to_owned()));
+        }
+        let mut address = None;
+        let mut read = |line: &str| {
+            let first = line.split_whitespace().next();
+            address = address.or(first.and_then(|word| word.parse::<IpAddr>().ok()));
+        };
+        let script = format!("getent ahostsv4 {}", quote(name));
+        self.run_script(&script, LOOKUP_TIMEOUT, &mut read).await?;
+        Ok(address.map(|address| address.to_string()))
     }
 
     /// Runs a hook of an instance as the instance's user.

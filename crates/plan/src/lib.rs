@@ -88,7 +88,9 @@ pub use operations::facts_requests::facts_requests;
 pub use operations::host_fixes::plan_fixes;
 pub use operations::jobs::plan_job_action;
 pub use operations::maintenance::{plan_start_host, plan_stop_host, plan_stops};
-pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, plan_stop};
+pub use operations::start_stop::{
+    InstanceSelection, plan_restart, plan_start, plan_stop, restart_refusals,
+};
 pub use packages::extra_files::{AddedPackageRequests, added_package_requests};
 pub use packages::relay_chains::{RelayChain, plan_relay_chains};
 pub use packages::{

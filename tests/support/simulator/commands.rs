@@ -538,12 +538,9 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
         Err(failure) => return format_failure(failure),
     };
 
-    let lost: String = planned
-        .observed
-        .lost_host_notes()
-        .iter()
-        .map(problem_text)
-        .collect();
+    let warnings = planned.plan.warnings.iter().filter(|_| words[0] == "stop");
+    let lost = planned.observed.lost_host_notes();
+    let lost: String = lost.iter().chain(warnings).map(problem_text).collect();
     if words[0] == "destroy" && !keeps_data {
         assert!(
             stop_timeouts(&planned.plan).all(|within| within <= 30),

@@ -9,6 +9,8 @@ use tracing::debug;
 
 use sdtd_facts::HostFacts;
 use sdtd_facts::RecordClaim;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleView, UnitChange, Wave};
 
 use crate::input::PlanInput;
@@ -59,7 +61,66 @@ pub fn plan_stop(input: PlanInput<'_>, selection: &InstanceSelection) -> Plan {
     let view = cluster_view(input);
     let mut found = FoundOperations::default();
     push_stops(input, &view, selection, &mut found);
-    plan_of_operations(input, view, found)
+    let mut plan = plan_of_operations(input, view, found);
+    // Whoever stops everything knows what clients lose.
+    if !selection.0.is_empty() {
+        let roles = plan.view.roles.iter();
+        let losses = roles.filter_map(|role| describe_loss(input, &plan.view, role, selection));
+        plan.warnings.extend(Vec::from_iter(losses));
+    }
+    plan
+}
+
+/// Warns if a role works now, and no longer does once the selected instances have stopped.
+fn describe_loss(
+    input: PlanInput<'_>,
+    view: &ClusterView,
+    role: &RoleView,
+    selection: &InstanceSelection,
+) -> Option<Problem> {
+    let members = || view.members_of_role(&role.role);
+    let running = || members().filter(|member| is_running(input, member));
+    let total = members().count();
+    let needed = if role.needs_majority {
+        total / 2 + 1
+    } else {
+        1
+    };
+    let left = running()
+        .filter(|member| !selection.includes(member))
+        .count();
+    if running().count() < needed || left >= needed {
+        return None;
+    }
+
+    let name = &role.role;
+    let cause = match left {
+        0 => format!("no instance of {name} runs afterwards, so its clients can't use it"),
+        _ => format!(
+            "{name} loses its majority (quorum): {left} of {total} members run afterwards, so its clients wait"
+        ),
+    };
+    let problem = Problem::new(ErrorCode::ServiceInterrupted, cause);
+    Some(problem.with_help("`sdtd start` brings it back"))
+}
+
+/// Refuses to restart a member while the host of another one is off: its gate would never open.
+#[must_use]
+pub fn restart_refusals(plan: &Plan) -> Vec<Problem> {
+    let restarts = plan.waves.iter().filter(|wave| !wave.before.is_empty());
+    let refusals = restarts.filter_map(|wave| {
+        let role = wave.role.as_ref()?;
+        let mut members = plan.view.members_of_role(role);
+        let host = &members.find(|m| !plan.view.is_host_reachable(m))?.id.host;
+        let cause = format!(
+            "a member of {role} restarts only while all others run, and {host} does not answer"
+        );
+        let help = format!(
+            "switch {host} on, or replace it. To restart all the same, run `sdtd stop --only …` and `sdtd start --only …`"
+        );
+        Some(Problem::new(ErrorCode::GateClosed, cause).with_help(help))
+    });
+    refusals.collect()
 }
 
 /// Plans to start the selected instances that do not run.

@@ -111,7 +111,22 @@ pub struct SkippedHosts {
 impl SkippedHosts {
     pub(super) fn of_plan(prepared: &PreparedPlan) -> Self {
         let observed = &prepared.observed;
-        match prepared.request.action {
+        match &prepared.request.action {
+            // A host without a selected instance is not concerned.
+            RequestedAction::Start(selection)
+            | RequestedAction::Stop(selection)
+            | RequestedAction::Restart(selection)
+                if !selection.0.is_empty() =>
+            {
+                let members = prepared.plan.view.members.iter();
+                let selected = Vec::from_iter(members.filter(|member| selection.includes(member)));
+                let mut missing = observed.missing.clone();
+                missing.retain(|(host, _)| selected.iter().any(|member| member.id.host == *host));
+                Self {
+                    listed: host_problems(&missing),
+                    lost: Vec::new(),
+                }
+            }
             // A job belongs to its engine, not to a host.
             RequestedAction::ChangeJob { .. } => Self::default(),
             // No later run would clean up lost hosts. A replaced host is already known to be dead.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use sdtd_host::host_problem;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
@@ -108,10 +109,11 @@ async fn check_is_dead(
         let reached = remote
             .find_reachable_port(&reach.address, &ports, DIAL_TIMEOUT)
             .await;
-        reached.map(|port| (from, port))
+        let reached = reached.map_err(|error| RunError::unreachable(host_problem(from, &error)))?;
+        Ok::<_, RunError>(reached.map(|port| (from, port)))
     });
-    let mut open = futures_util::future::join_all(dials).await.into_iter();
-    let Some((from, port)) = open.find_map(|open| open) else {
+    let open = futures_util::future::try_join_all(dials).await?;
+    let Some((from, port)) = open.into_iter().flatten().next() else {
         return Ok(());
     };
 

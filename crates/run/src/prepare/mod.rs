@@ -43,7 +43,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::{
     InstanceSelection, PlanInput, check_may_destroy, host_checks, plan_destroy, plan_fixes,
-    plan_job_action, plan_restart, plan_start, plan_stop, roll_option_refusals,
+    plan_job_action, plan_restart, plan_start, plan_stop, restart_refusals, roll_option_refusals,
 };
 
 use crate::error::{RunError, refuse_if_any};
@@ -160,11 +160,7 @@ async fn prepare_start_stop(
     request: &Request,
     selection: &InstanceSelection,
 ) -> Result<PreparedPlan, RunError> {
-    // The gates of a restart would wait for the instances of a host that is off.
-    let observed = match request.action {
-        RequestedAction::Restart(_) => observe_all(session).await?,
-        _ => observe_majority(session).await?,
-    };
+    let observed = observe_majority(session).await?;
     let planner = RequestPlanner::new(session, request, &observed);
     let plan = match &request.action {
         RequestedAction::Start(_) => plan_start(planner.input(), selection),
@@ -178,7 +174,7 @@ async fn prepare_start_stop(
         return Err(RunError::InvalidRequest(problem));
     }
     let refusals = roll_option_refusals(&plan, &session.config.catalog, &request.roll_options);
-    refuse_if_any(refusals)?;
+    refuse_if_any([refusals, restart_refusals(&plan)].concat())?;
 
     Ok(PreparedPlan::new(session, request, observed, plan))
 }
