@@ -73,5 +73,7 @@ fn an_old_copy_of_an_apps_file_undoes_nothing() {
     ada.assert_deploys_unasked();
     ada.cli.write("team/nap/nap.sh", "exec sleep 901\n");
     ada.assert_deploys_unasked();
-    bo.run("deploy").assert_code(6).assert_contains(&["nap.sh"]);
+    for command in ["deploy", "rollback"] {
+        bo.run(command).assert_code(6).assert_contains(&["nap.sh"]);
+    }
 }

@@ -109,6 +109,7 @@ impl Team {
 
         let status = bo
             .run("status")
+            .assert_code(4)
             .assert_contains(&["`services.dozer`", "git pull"]);
         let status = status.combined();
         assert!(
@@ -128,7 +129,7 @@ impl Team {
         );
 
         // An edit of his own does not hide that the rest of his copy is old.
-        for line in ["deploy", "scale --role idler.server=2"] {
+        for line in ["deploy", "rollback", "scale --role idler.server=2"] {
             let refused = bo.run(line).assert_code(6);
             refused.assert_contains(&["by ada on", "nothing was changed"]);
         }

@@ -217,6 +217,12 @@ impl Session {
         })
     }
 
+    pub(crate) fn warn_of_unseen_deploy(&self, observed: &Observed) {
+        if let Some(unseen) = self.find_unseen_deploy(observed) {
+            self.events.emit_warning(unseen.note);
+        }
+    }
+
     /// Tells the hosts that this run deploys. It comes before the first step, so that a teammate
     /// is also told of a deploy that is still running, or was interrupted.
     pub(crate) async fn record_deploy(&self, observed: &Observed) {

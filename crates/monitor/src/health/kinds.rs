@@ -102,8 +102,8 @@ finding_kinds! {
         .says("{subject} is down", "{subject} est arrêté")
         .of_several("{subject} are down")
         .advises(
-            "If it does not come back, run `sdtd start --only {subject}`.",
-            "S'il ne revient pas, lancez `sdtd start --only {subject}`.",
+            "Correct the cause if its log shows one, and run `sdtd start --only {subject}`.",
+            "Corrigez la cause si son journal en montre une, et lancez `sdtd start --only {subject}`.",
         )
         .or_else(START_ALL),
     /// A signal has stopped a process of an instance.
@@ -323,8 +323,9 @@ finding_kinds! {
             "Correct the cause. `sdtd watch` runs the command again by itself.",
             "Corrigez la cause. `sdtd watch` relance la commande de lui-même.",
         ),
-    /// This copy of the inventory would undo a deploy from another one. No step advises a deploy then.
-    InventoryOutdated: KindDefinition::new(Severity::Warning, ErrorCode::InventoryOutdated, Source::State, None)
+    /// This copy of the inventory would undo a deploy from another one. What only the newer copy has
+    /// is not checked.
+    InventoryOutdated: KindDefinition::new(Severity::Unknown, ErrorCode::InventoryOutdated, Source::State, Some(0))
         .says("Your inventory is older than the last deploy", "Votre inventaire est plus ancien que le dernier déploiement")
         .advises(
             "Get the newer inventory first, as with `git pull`.",

@@ -18,6 +18,11 @@ pub(super) fn add_teammates_work(evidence: Evidence<'_>, findings: &mut Vec<Find
         .and_then(|state| state.outdated.clone());
     let outdated = Finding::of_notes(FindingKind::InventoryOutdated, outdated.as_slice());
 
+    if outdated.is_some() {
+        // Of course the cluster differs from this copy, and has more than it.
+        let symptoms = [FindingKind::ClusterDrifted, FindingKind::Leftovers];
+        findings.retain(|finding| !symptoms.contains(&finding.kind));
+    }
     if let Some(step) = run.as_ref().or(outdated.as_ref()).map(Finding::help) {
         for finding in findings.iter_mut() {
             finding.replace_help("sdtd deploy", &step);

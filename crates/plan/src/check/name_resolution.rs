@@ -16,7 +16,7 @@ pub(super) fn name_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
     let hosts = context.cluster.listed_hosts().map(|(_, host)| host);
     hosts
         .filter(|host| host.has_dns_name())
-        .filter_map(|host| name_check(context, &known, host))
+        .filter_map(|host| name_check(context, known, host))
         .collect()
 }
 

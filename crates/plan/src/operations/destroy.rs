@@ -256,8 +256,8 @@ fn cluster_state_removals(paths: &HostPaths, facts: &HostFacts, keep_data: bool)
 
     // The record stays: it says which numbers and versions the kept data belong to.
     let mut steps = Vec::new();
-    if facts.files.contains_key(&PreviousHostState::path(&paths)) {
-        steps.push(Step::remove(PreviousHostState::path(&paths)));
+    if facts.files.contains_key(&PreviousHostState::path(paths)) {
+        steps.push(Step::remove(PreviousHostState::path(paths)));
     }
 
     for unit in facts.record.iter().flat_map(RecordClaim::units) {

@@ -98,7 +98,7 @@ fn firewall_batches(
             Some(_) if host.leaving && !facts.dirs.contains_key(&paths.helper.folder) => continue,
             Some(firewall) => {
                 let mut files = render_files(stage, firewall, host, leavers)?;
-                files.push(hosts_file(stage, &paths, facts, &known, leavers));
+                files.push(hosts_file(stage, &paths, facts, known, leavers));
                 loading_steps(paths, facts, &files)
             }
             None => StepCollector {

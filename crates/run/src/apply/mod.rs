@@ -174,7 +174,7 @@ fn choose_confirmation(
     if matches!(prepared.request.action, RequestedAction::Destroy(_)) {
         return Ok(Confirmation::Destruction);
     }
-    let undoes = FollowUp::of_request(&prepared.request) == FollowUp::VerifyAndPlan
+    let undoes = FollowUp::of_request(&prepared.request).verifies()
         && (session.find_unseen_deploy(&prepared.observed))
             .is_some_and(|unseen| unseen.would_be_undone);
     if !undoes {

@@ -58,9 +58,7 @@ pub(super) async fn prepare_deployment(
     }
 
     let mut observed = observe_majority(&session).await?;
-    if let Some(unseen) = session.find_unseen_deploy(&observed) {
-        session.events.emit_warning(unseen.note);
-    }
+    session.warn_of_unseen_deploy(&observed);
     observed.refuse_disputes(&request.plan_options())?;
     if let RequestedAction::Deploy(options) = &request.action {
         forget_replaced_hosts(&mut observed, &options.hosts_to_forget)?;

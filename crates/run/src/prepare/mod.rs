@@ -130,6 +130,7 @@ async fn prepare_rollback(session: &Session, request: &Request) -> Result<Prepar
     if observed.facts.values().all(|host| host.record.is_none()) {
         return Err(no_previous_state("the cluster is not deployed"));
     }
+    session.warn_of_unseen_deploy(&observed);
     observed.refuse_disputes(&request.plan_options())?;
     let mut session = session.clone();
     prepare_security(&mut session, &mut observed, request.plan_options().security)?;
