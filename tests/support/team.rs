@@ -20,7 +20,7 @@ roles:
         - -e
         - 'sleep shift; $s = IO::Socket::INET->new(LocalAddr => shift, Listen => 99, ReuseAddr => 1); 1 while $s->accept'
         - "{{ service.delay }}"
-        - "{{ host.address }}:{{ instance.ports.main }}"
+        - "{{ host.bind }}:{{ instance.ports.main }}"
       stop_within: 5
     ready: [{ tcp: main }]
 "#;
