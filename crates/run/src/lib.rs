@@ -27,6 +27,7 @@ mod choices;
 mod error;
 pub mod exec;
 pub mod fleet;
+mod inventory_copy;
 mod jobs;
 pub mod observe;
 mod observed;
@@ -39,5 +40,6 @@ pub mod verify;
 
 pub use choices::RunChoices;
 pub use error::{OperatorError, RunError};
+pub use inventory_copy::InventoryCopy;
 pub use observed::Observed;
 pub use session::{RunConfig, Session};

@@ -28,8 +28,8 @@ use crate::choices::RunChoices;
 use crate::error::RunError;
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use crate::fleet::{Fleet, host_state_paths};
+use crate::inventory_copy::InventoryCopy;
 use crate::observed::Observed;
-use crate::teamwork::InventoryCopy;
 use crate::verify::Prober;
 
 /// The options and tools of a run. They are the same from its start to its end.

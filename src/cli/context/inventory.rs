@@ -18,8 +18,8 @@ use sdtd_model::event::Problem;
 use sdtd_model::secret::secret_parts;
 use sdtd_model::security::SecretsSource;
 use sdtd_plan::{PlanInput, secrets_to_mask};
+use sdtd_run::InventoryCopy;
 use sdtd_run::fleet::assign_local_roots;
-use sdtd_run::teamwork::InventoryCopy;
 use sdtd_security::SecretStore;
 
 use crate::cli::args::global::GlobalArgs;
