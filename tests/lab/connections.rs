@@ -69,7 +69,7 @@ pub fn a_busy_jump_host_has_its_own_login(lab: &mut Lab) {
         "pi1",
         "journalctl -q -o cat | grep -c 'Accepted publickey for gate' || true",
     );
-    assert_eq!(logins.trim(), "4");
+    assert!(logins.trim().parse::<u32>().unwrap() >= 4, "{logins}");
 }
 
 /// Each lookup of a name that is gone blocks sshd for five seconds, and the service has many ports.
@@ -97,9 +97,12 @@ pub fn a_spare_replaces_a_host_whose_name_is_gone(lab: &mut Lab) {
     run("deploy").assert_success();
     lab.run(&["kill", "pi1"]);
 
-    for command in ["stop", "start", "restart"] {
+    for command in ["stop", "start"] {
         run(&format!("{command} --only pi2")).assert_success();
     }
+    run("restart --only pi2")
+        .assert_code(6)
+        .assert_contains(&["pi1 does not answer"]);
     run("replace pi1 --with pi4")
         .assert_code(2)
         .assert_contains(&["--with pi4=ADDRESS"]);

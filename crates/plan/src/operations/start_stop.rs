@@ -107,7 +107,7 @@ fn describe_loss(
 /// Refuses to restart a member while the host of another one is off: its gate would never open.
 #[must_use]
 pub fn restart_refusals(plan: &Plan) -> Vec<Problem> {
-    let restarts = plan.waves.iter().filter(|wave| !wave.before.is_empty());
+    let restarts = plan.waves.iter().filter(|wave| wave.width.is_some());
     let refusals = restarts.filter_map(|wave| {
         let role = wave.role.as_ref()?;
         let mut members = plan.view.members_of_role(role);
