@@ -38,7 +38,10 @@ pub fn hbase_and_haproxy_follow_a_failover_of_the_namenode(lab: &mut Lab) {
     wait_until_haproxy_lists_the_table();
     assert_ne!(find_active_namenode(), active);
     run_client(lab, CLIENT_HOST, "put 500 1000");
-    run_client(lab, CLIENT_HOST, "check 0 1000");
+    // Each client tries the ZooKeeper servers in an order of its own, so some begin with the dead one.
+    for _ in 0..3 {
+        run_client(lab, CLIENT_HOST, "check 0 1000");
+    }
     report_progress(&format!("rows without {active}: {:.0?}", began.elapsed()));
 
     lab.run(&["boot", active]);

@@ -39,6 +39,7 @@ public class HBaseSink implements Sink<RowData> {
         config.set("hbase.zookeeper.quorum", quorum);
         // A board that is off does not refuse connections; it is silent. Ask again after this time.
         config.setInt("hbase.rpc.timeout", 15_000);
+        config.setInt("zookeeper.session.timeout", 12_000);
         return new Writer(ConnectionFactory.createConnection(config));
     }
 
