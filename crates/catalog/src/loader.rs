@@ -292,6 +292,19 @@ impl Catalog {
         cell.get_or_init(|| self.parse_embedded(name)).as_ref()
     }
 
+    /// Parses the descriptors of these services at the same time, which is most of a command's start.
+    pub fn parse_ahead(&self, names: impl Iterator<Item = ServiceName>) {
+        std::thread::scope(|scope| {
+            for name in names.filter(|name| {
+                self.services
+                    .get(name)
+                    .is_some_and(|cell| cell.get().is_none())
+            }) {
+                scope.spawn(move || self.service_folder(&name));
+            }
+        });
+    }
+
     /// Returns the descriptor of a role; `None` if the catalog has no such service or role.
     #[must_use]
     pub fn role_spec(&self, service: &ServiceName, role: &RoleName) -> Option<&RoleSpec> {

@@ -26,7 +26,7 @@ print_board() (
     echo "board:throttled ${bits#throttled=}"
   fi
   # The tool may be missing, and needs a device that a dashboard can't open. Older kernels log the word with a hyphen.
-  "${programs}dmesg" | awk '
+  "${programs}dmesg" --notime --level crit,err,warn | awk '
     /Under-?voltage detected/ { alarms++ }
     /I\/O error, dev (mmcblk|sd|nvme)/ { errors++ }
     END { print "board:voltage-alarm " alarms + 0; print "board:disk-errors " errors + 0 }'
@@ -41,10 +41,7 @@ print_board() (
 
   # Use the last field, the superblock options. The per-mount options would be read-only for every
   # service with `ProtectSystem=`.
-  while read -r _ _ _ _ place rest; do
-    if [ "$place" = / ]; then options=${rest##* }; fi
-  done <"$root/proc/self/mountinfo"
-  echo "board:root $options"
+  awk '$5 == "/" { options = $NF } END { print "board:root " options }' "$root/proc/self/mountinfo"
 
   # Documentation/admin-guide/ext4.rst. Errors of other file systems and of the block layer appear
   # only in the kernel log.

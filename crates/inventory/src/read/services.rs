@@ -57,6 +57,7 @@ pub(crate) fn read_services(
         );
     }
 
+    catalog.parse_ahead(entries.iter().filter_map(|entry| entry.key.parse().ok()));
     let mut services = ServiceMap::new();
     for entry in entries {
         let name = entry.key.parse::<ServiceName>().ok();
