@@ -38,5 +38,17 @@ pub fn to_mermaid(diagram: &Diagram) -> String {
         }
         out.push_str("  end\n");
     }
+
+    for service in diagram.services.iter().filter(|service| service.has_peers) {
+        let boxes = diagram.hosts.iter().enumerate().filter_map(|(h, host)| {
+            let mut instances = host.instances.iter();
+            let i = instances.position(|instance| instance.id.service.as_str() == service.name)?;
+            Some(format!("h{h}i{i}"))
+        });
+        let boxes = Vec::from_iter(boxes);
+        if boxes.len() > 1 {
+            let _ = writeln!(out, "  {}", boxes.join(" --- "));
+        }
+    }
     out
 }

@@ -42,6 +42,19 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_line_joins_the_hosts_of_instances_that_talk_to_each_other() {
+        let mut diagram = diagram();
+        diagram.hosts.push(DiagramHost {
+            name: "b".to_owned(),
+            address: String::new(),
+            instances: vec![instance("db.node@b", &[]), instance("web.page@b", &[])],
+        });
+        assert_eq!(to_svg(&diagram, None).matches("class=\"peers\"").count(), 1);
+        let text = to_mermaid(&diagram);
+        assert!(text.ends_with("  end\n  h0i0 --- h1i0\n"), "{text}");
+    }
+
     fn diagram() -> Diagram {
         let service = |name: &str, talks_to: &[(usize, &str)]| DiagramService {
             name: name.to_owned(),
@@ -53,6 +66,7 @@ mod tests {
                     ports: vec![(*label).to_owned()],
                 })
                 .collect(),
+            has_peers: name == "db",
             topics: (name == "db")
                 .then(|| "clicks (6 × 3)".to_owned())
                 .into_iter()

@@ -118,6 +118,7 @@ pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
     let overlay = overlay.unwrap_or(&no_overlay);
     for (index, service) in diagram.services.iter().enumerate() {
         write_service(&mut svg, &layout, index, service);
+        write_peer_line(&mut svg, &layout, index, service);
         write_instances(&mut svg, &layout, index, service, overlay);
         if let Some(rate) = overlay.rates.get(&service.name) {
             write_rate(&mut svg, &layout, index, rate);
@@ -349,6 +350,29 @@ fn write_service(
             row.x
         );
         write_arrow(svg, layout, link.to, &path);
+    }
+}
+
+/// Appends a line from a service's first host to its last, if its instances talk to each other.
+/// The line has gaps for their boxes, which may be transparent on a page.
+fn write_peer_line(
+    svg: &mut String,
+    layout: &GridLayout<'_>,
+    index: usize,
+    service: &DiagramService,
+) {
+    let columns = layout.columns.iter();
+    let with_instance =
+        columns.filter(|(hosts, _)| instances_of(hosts[0], service).next().is_some());
+    let boxes = Vec::from_iter(with_instance.map(|(_, column)| column));
+    let y = layout.rows[index].y + HEADING_HEIGHT / 3;
+    for pair in boxes.windows(2).filter(|_| service.has_peers) {
+        let (from, to) = (pair[0].x + pair[0].width - BOX_GAP, pair[1].x + BOX_GAP);
+        let color = service_color(index);
+        let _ = writeln!(
+            svg,
+            r#"<path class="peers" d="M{from},{y} H{to}" stroke="{color}" stroke-width="1.5"/>"#
+        );
     }
 }
 

@@ -129,7 +129,7 @@ impl Document {
             );
         };
 
-        let mut rows = Vec::new();
+        let (mut rows, mut packages) = (Vec::new(), Vec::new());
         for (service, version) in &record.versions {
             let instances = record.placement.keys();
             let count = instances
@@ -141,14 +141,20 @@ impl Document {
                 self.language
                     .pick("the distribution's", "celle de la distribution")
             };
-            let count = if count == 0 {
-                "–".to_owned()
+            if count == 0 {
+                packages.push(format!("{service} {version}"));
             } else {
-                count.to_string()
-            };
-            rows.push(vec![service.clone(), version.to_owned(), count]);
+                rows.push(vec![service.clone(), version.to_owned(), count.to_string()]);
+            }
         }
         self.add_table(&[["Service"; 2], ["Version"; 2], ["Instances"; 2]], rows);
+        if !packages.is_empty() {
+            let packages = packages.join(", ");
+            self.add_paragraph(
+                format!("They use these runtimes and tools: {packages}."),
+                format!("Ils utilisent ces environnements et outils : {packages}."),
+            );
+        }
     }
 
     fn add_settings(&mut self, sources: &ReportSources<'_>) {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use indexmap::IndexSet;
 
-use sdtd_catalog::Catalog;
+use sdtd_catalog::{Catalog, RoleSpec};
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView};
@@ -37,6 +37,9 @@ pub struct DiagramService {
     pub version: String,
     /// The connections to other services.
     pub talks_to: Vec<DiagramLink>,
+    /// Whether the service's instances talk to each other.
+    #[serde(default)]
+    pub has_peers: bool,
     /// The service's topics, as lines of text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<String>,
@@ -159,6 +162,7 @@ impl Diagram {
                 name: CLIENTS_BOX_NAME.to_owned(),
                 version: String::new(),
                 talks_to,
+                has_peers: false,
                 topics: Vec::new(),
             });
         }
@@ -201,10 +205,17 @@ fn list_diagram_services(
             name: name.to_string(),
             version: service.map(|spec| spec.version.clone()).unwrap_or_default(),
             talks_to,
+            has_peers: folder.is_some_and(|folder| folder.descriptor.roles.values().any(has_peers)),
             topics: Vec::new(),
         });
     }
     services
+}
+
+/// Whether the members of a role share data, or choose one of them as their leader.
+fn has_peers(role: &RoleSpec) -> bool {
+    role.data.as_ref().is_some_and(|data| !data.unshared)
+        || role.lifecycle.restarted_last().is_some()
 }
 
 /// Returns the connections from service `name` to those in `names` that it needs.
