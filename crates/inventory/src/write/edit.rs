@@ -83,11 +83,11 @@ pub fn add_missing_map(text: &str, path: &[&str]) -> Result<String, EditError> {
 }
 
 /// Sets the list at a path of keys in a YAML text, and returns the new text. An existing list can
-/// only be extended. A single value becomes a list, and a missing last key is added.
+/// only be extended or shortened at its end. A single value becomes a list, and a missing last key is added.
 ///
 /// # Errors
-/// If a parent key is missing, the value comes from an alias or a variable, or the existing list is
-/// not a prefix of `new`.
+/// If a parent key is missing, the value comes from an alias or a variable, or neither list is a
+/// prefix of the other.
 pub fn set_list(text: &str, path: &[&str], new: &[&str]) -> Result<String, EditError> {
     let items: Vec<String> = new.iter().map(|item| write_scalar(item)).collect();
     let flow = format!("[{}]", items.join(", "));
@@ -128,6 +128,9 @@ fn set_value(text: &str, path: &[&str], new: &str, expected: Json) -> Result<Str
             (YamlValue::Seq(items), Json::Array(all)) if !entry.node.borrowed => {
                 if items.is_empty() {
                     splice(text, &entry.node, &name(), new)?
+                } else if all.len() < items.len() {
+                    truncate_list(text, items, all.len())
+                        .ok_or_else(|| EditError::Unsafe(name()))?
                 } else {
                     append_to_list(text, &entry.node, all, &name())?
                 }
@@ -218,6 +221,27 @@ fn append_to_list(
     let gap = if rest.ends_with('\n') { "" } else { end };
     let more: String = more.map(|item| format!("{dash}{item}{end}")).collect();
     Ok(format!("{before}{rest}{gap}{more}{below}"))
+}
+
+/// Removes the items of a list after the first `count`, with their comments.
+fn truncate_list(text: &str, items: &[YamlNode], count: usize) -> Option<String> {
+    let (mut start, mut end) = (
+        items.get(count.checked_sub(1)?)?.span.end,
+        items.last()?.span.end,
+    );
+    if !text
+        .get(end..)?
+        .trim_start_matches([',', ' ', '\r', '\n'])
+        .starts_with(']')
+    {
+        let end_of_line = |at: usize| {
+            text[at..]
+                .find(['\r', '\n'])
+                .map_or(text.len(), |more| at + more)
+        };
+        (start, end) = (end_of_line(start), end_of_line(end));
+    }
+    Some(format!("{}{}", text.get(..start)?, text.get(end..)?))
 }
 
 /// Adds `pair` (`key: value`) as the first entry of `parent`, a map or an empty value.

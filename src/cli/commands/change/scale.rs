@@ -245,7 +245,8 @@ fn set_counts(
 /// Returns the inventory's text with one role's new number of members.
 ///
 /// Where the role lists its hosts, the user has chosen them, so sdtd does not choose the new ones.
-/// The list grows without `--on` only if there is no choice: the role is to be on all hosts.
+/// The list grows without `--on` only if there is no choice: the role is to be on all hosts. It
+/// shrinks from its end.
 fn set_count(text: &str, service: &str, key: &str, count: u16) -> Result<String, CommandFailure> {
     let path = ["services", service, key];
     let Some(mut members) = list_names(text, &path) else {
@@ -276,7 +277,11 @@ fn set_count(text: &str, service: &str, key: &str, count: u16) -> Result<String,
             let problem = Problem::new(ErrorCode::InvalidArgument, cause).with_help(help);
             return Err(CommandFailure::new(FailureKind::Usage, problem));
         }
-        None => "remove hosts from that list, then run `sdtd deploy`".to_owned(),
+        None if count > 0 => {
+            let staying: Vec<&str> = members[..count].iter().map(String::as_str).collect();
+            return set_list(text, &path, &staying).map_err(edit_by_hand_error);
+        }
+        None => "write a number in place of that list".to_owned(),
     };
     let cause = format!(
         "`{}` lists its hosts, and sdtd does not choose them for you",
@@ -324,9 +329,27 @@ mod tests {
         assert_eq!(scale_to(1).unwrap(), text);
         assert_eq!(scale_to(3).unwrap(), text.replace("[b]", "[b, a, c]"));
 
-        for (count, advice) in [(0, "remove hosts"), (2, "`--on a`"), (5, "add 2 more")] {
+        for (count, advice) in [(0, "write a number"), (2, "`--on a`"), (5, "add 2 more")] {
             let help = scale_to(count).unwrap_err().problems.remove(0).help;
             assert!(help.as_ref().unwrap().contains(advice), "{help:?}");
+        }
+    }
+
+    #[test]
+    fn explicit_host_list_shrinks_from_its_end() {
+        for (before, after) in [
+            (" [b, a, c] # ours\n", " [b] # ours\n"),
+            (
+                "\r\n  - b # old\r\n  - a # new\r\n  - c\r\n",
+                "\r\n  - b # old\r\n",
+            ),
+            ("\n  - b\n  - a", "\n  - b"),
+        ] {
+            let text = |list| format!("services:\n s:\n  members:{list}");
+            assert_eq!(
+                set_count(&text(before), "s", "members", 1).unwrap(),
+                text(after)
+            );
         }
     }
 
