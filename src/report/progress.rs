@@ -80,7 +80,9 @@ impl RunProgress {
                 self.waves.insert(wave.clone(), began);
                 None
             }
-            EventKind::BatchStarted { wave, host, steps } => {
+            EventKind::BatchStarted {
+                wave, host, steps, ..
+            } => {
                 let began = BatchProgress {
                     began_ms: event.at_ms,
                     steps: *steps,

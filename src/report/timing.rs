@@ -176,6 +176,7 @@ mod tests {
     fn timeline_nests_waves_under_phases_and_marks_critical_path() {
         let phase = |name| EventKind::Phase { name };
         let step = |host: &str, took_ms| EventKind::StepFinished {
+            next: None,
             wave: "start".to_owned(),
             host: host.parse().unwrap(),
             step: "s".to_owned(),

@@ -177,8 +177,8 @@ roles:
       - { template: files/earlier-members.j2, path: "{{ paths.config }}/earlier-members", on_change: nothing }
     init:
       # New servers bootstrap one at a time, so the timeout of the last one must cover all the others.
-      - { name: join, hook: hooks/join.sh, within: 7200 }
-      - { name: keyspaces, hook: hooks/keyspaces.sh, after_start: true, again_after: files/keyspaces.json.j2, again_unless: &declared { exec: { hook: hooks/declared.sh } }, within: 14400 }
+      - { name: join, text: prepare to join the ring, hook: hooks/join.sh, within: 7200 }
+      - { name: keyspaces, text: create and update keyspaces, hook: hooks/keyspaces.sh, after_start: true, again_after: files/keyspaces.json.j2, again_unless: &declared { exec: { hook: hooks/declared.sh } }, within: 14400 }
     run:
       jvm_options_before: -cp
       command:

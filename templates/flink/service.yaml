@@ -168,8 +168,8 @@ roles:
         path: "{{ paths.config ~ '/resuming/bin/java' if instance.role == 'jobmanager' and services.zookeeper is undefined else '' }}"
         mode: "0755"
     init:
-      - { name: root, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }
-      - { name: sync-state, hook: hooks/sync-state.sh, when: { storage: local } }
+      - { name: root, text: create its folder in HDFS, hook: hooks/root.sh, instances: first, within: 900, when: { storage: hdfs } }
+      - { name: sync-state, text: make its writes durable, hook: hooks/sync-state.sh, when: { storage: local } }
     run: &run
       before_start:
         - "{{ '/bin/sh' if paths.root or instance.role == 'jobmanager' }}"

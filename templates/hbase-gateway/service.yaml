@@ -10,15 +10,24 @@ package:
 security:
   exposure: { "*": read and delete all tables of HBase }
 references:
-  # The first server of each kind: neither protocol has a failover.
-  thrift_host: "{{ services['hbase-gateway'].thrift[0].address }}"
-  thrift_port: "{{ services['hbase-gateway'].thrift[0].ports.thrift }}"
-  rest: "http://{{ services['hbase-gateway'].rest[0].at.rest }}"
+  # The load balancer, if there is one; else the first server of each kind. Neither protocol has a failover of its own.
+  thrift_host: >-
+    {% if services.haproxy is defined %}{% include "references/haproxy.address" %}
+    {%- else %}{{ services['hbase-gateway'].thrift[0].address }}{% endif %}
+  thrift_port: >-
+    {{ (endpoints | selectattr("title", "eq", "hbase-gateway-thrift-api") | first).listen_port if services.haproxy is defined
+    else services['hbase-gateway'].thrift[0].ports.thrift }}
+  rest: >-
+    http://{% if services.haproxy is defined %}{% include "references/haproxy.address" %}:
+    {{- (endpoints | selectattr("title", "eq", "hbase-gateway-rest-api") | first).listen_port }}
+    {%- else %}{{ services['hbase-gateway'].rest[0].at.rest }}{% endif %}
 roles:
   thrift:
     count: { key: { name: thrift, default: 1, min: 0 } }
     ports: { thrift: 9090 }
     addresses: { thrift: { port: thrift } }
+    # happybase does not connect again, so its connections may be idle as long as the server allows.
+    endpoints: { thrift-api: { port: thrift, balancer_port: 19095, mode: tcp, idle_timeout: 86400 } }
     memory: &memory { heap: { percent: 5, min: 96, max: 512 }, overhead: 100 }
     files: &files
       - { template: files/hbase-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hbase-site.xml" }
@@ -57,6 +66,8 @@ roles:
     # Upstream's 8080 belongs to Spark's master and to Airflow.
     ports: { rest: 16080 }
     addresses: { rest: { port: rest, scheme: http } }
+    # A scanner is only known to the server that has made it.
+    endpoints: { rest-api: { port: rest, balancer_port: 19085, balance: sticky } }
     memory: *memory
     files: *files
     run: *run

@@ -83,6 +83,7 @@ warns:
     help: "write `{{ key }}: {{ limit }}`, or change `minSessionTimeout` or `maxSessionTimeout` under `config` of `zookeeper`"
 tools:
   - { name: hbase-run, command: "sh '{{ paths.config }}/tools/run.sh'" }
+shell: { command: hbase-shell, setup: files/shell.sh.j2 }
 profile:
   env: { HBASE_HOME: "{{ paths.link }}", HBASE_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
@@ -97,8 +98,8 @@ ignored_env:
   SERVER_GC_OPTS: *options
 backup: { hook: hooks/backup.sh, restore_by: rehearsal, table_separators: ": " }
 external_state:
-  # A master does not find the tables again without its znodes.
-  - { in: zookeeper, paths: ["{{ service.znode }}"], is_data: true }
+  # Since 2.5, a master keeps the place of `hbase:meta` in its own files, and makes its znodes again.
+  - { in: zookeeper, paths: ["{{ service.znode }}"] }
   - { in: hdfs, paths: [/hbase], is_data: true, when: { storage: hdfs } }
   - { paths: ["{{ paths.data }}/root"], is_data: true, when: { storage: local } }
 security:
@@ -133,7 +134,7 @@ roles:
       - { template: _lib/programs/DamagedFiles.java, path: "{{ paths.config }}/src/DamagedFiles.java", on_change: nothing }
       - { template: _lib/programs/RestoreSelection.java, path: "{{ paths.config }}/src/RestoreSelection.java", on_change: nothing }
     # HBase must own its root directory in HDFS, so the hook creates it as the HDFS superuser.
-    init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
+    init: [{ name: root, text: create its folder in HDFS, hook: hooks/root.sh, instances: first, within: 900 }]
     run: &run
       jvm_options_before: -cp
       command:

@@ -82,10 +82,23 @@ warns:
 settings:
   pair:
     type: boolean
-    help: whether there are two NameNodes, so that one takes over if the other dies; can't change after the first deployment
+    help: whether there are two NameNodes, so that one takes over if the other dies; a second one can be added, but not removed
     default: false
     true_if_several: namenodes
     fixed: true
+    # Upstream's "HDFS High Availability Using the Quorum Journal Manager", "Deployment details".
+    migrations:
+      - name: second NameNode
+        from: "false"
+        to: "true"
+        versions: ["3.3", "3.4"]
+        stop:
+          warning: >-
+            this takes a few minutes, and all files stay. Afterwards HDFS's address is `hdfs://` and the cluster's name:
+            an address with a host only works while that host has the active NameNode
+          before_start:
+            namenode: { text: copy its edit log to the JournalNodes, hook: hooks/share-edits.sh, within: 1800 }
+            failover: { text: let the first NameNode become active, hook: hooks/await-first.sh, within: 300 }
   cluster_id:
     type: uuid
     help: the cluster's id, generated at the first deployment if not given; can't change afterwards
@@ -147,7 +160,7 @@ roles:
       - &client-site { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/client/hdfs-site.xml", on_change: nothing }
       - &client-log { template: files/client-log4j.properties.j2, path: "{{ paths.config }}/client/log4j.properties", on_change: nothing }
       - &client-run { template: files/run.sh.j2, path: "{{ paths.config }}/client/run.sh", on_change: nothing }
-    init: [{ name: refill, hook: hooks/refill.sh, within: 600 }]
+    init: [{ name: refill, text: prepare its journal, hook: hooks/refill.sh, within: 600 }]
     run: &run
       jvm_options_before: -cp
       # A reload makes a NameNode reread the list of excluded DataNodes (`-refreshNodes`).
@@ -226,7 +239,7 @@ roles:
       - *client-run
     # Jersey logs these at the first request to WebHDFS. files/no-wadl.properties causes the error on purpose.
     hidden_log_lines: ['Provider disabled not found', 'warnings have been detected with resource', 'WARNING: A sub-resource method, ']
-    init: [{ name: format, hook: hooks/format.sh, within: 600 }]
+    init: [{ name: format, text: set up its data folder, hook: hooks/format.sh, within: 600 }]
     run: *run
     ready: [{ tcp: names }, &state { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active|standby)"' } }]
     restart:
@@ -281,8 +294,7 @@ roles:
     ports: { failover: 8019 }
     memory: { heap: { percent: 2, min: 32, max: 64, fixed_rule: true }, overhead: 60 }
     files: [{ template: files/format-zk.sh.j2, path: "{{ paths.config }}/failover/format-zk.sh", on_change: nothing }, *site, *core, *log]
-    init: [{ name: format-zk, hook: hooks/format-zk.sh, instances: first }]
-    run: *run
+    run: { <<: *run, before_start: [/bin/sh, "{{ paths.config }}/failover/format-zk.sh"] }
     ready: [{ tcp: failover }]
     # A restart makes the other host's NameNode active, even in safe mode.
     restart: { before: [{ others: { tcp: failover } }, { exec: { hook: hooks/successor.sh } }], within: 600 }
@@ -324,7 +336,7 @@ roles:
       - { template: _lib/programs/BackupScope.java, path: "{{ paths.config }}/src/BackupScope.java", on_change: nothing }
       - { template: _lib/programs/Digests.java, path: "{{ paths.config }}/src/Digests.java", on_change: nothing }
     # A file keeps the replication factor with which it was written, so the hook raises it after DataNodes are added.
-    init: [{ name: copies, hook: hooks/copies.sh, after_start: true, within: 3600 }]
+    init: [{ name: copies, text: give all files enough replicas, hook: hooks/copies.sh, after_start: true, within: 3600 }]
     # The probes cause these while a DataNode starts.
     hidden_log_lines: ['getting attribute \w+ of Hadoop:service=DataNode', 'Block pool ID needed, but service not yet registered']
     # A DataNode that can't use its storage exits with 0.

@@ -74,7 +74,7 @@ roles:
       may_begin_anew: true
     # Each write waits for the fsync of the write-ahead log, and all indexes are rebuilt at each start.
     power_cut_loss: ""
-    init: [{ name: join, hook: hooks/join.sh }]
+    init: [{ name: join, text: prepare its first start, hook: hooks/join.sh }]
     files:
       - { template: files/influxdb.conf.j2, path: "{{ paths.config }}/influxdb.conf" }
       - { template: files/control.json.j2, path: "{{ paths.config }}/control.json", mode: "0600", on_change: reload, change_warnings: files/warnings.j2 }

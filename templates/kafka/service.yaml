@@ -394,7 +394,7 @@ roles:
       - &readdress-source { template: programs/Readdress.java, path: "{{ paths.config ~ '/src/Readdress.java' if service.mode != 'zookeeper' else '' }}", on_change: nothing }
       - &record-package { template: programs/RecordPackage.java, path: "{{ paths.config ~ '/src/RecordPackage.java' if service.mode != 'zookeeper' else '' }}", on_change: nothing }
       - &move-file { template: files/metadata.sh.j2, path: "{{ paths.config ~ '/metadata.sh' if release.moves and 'zookeeper' in services else '' }}", on_change: nothing }
-    init: [{ name: format, hook: hooks/format.sh, when: { mode: *controllers }, each_folder: true }]
+    init: [{ name: format, text: format its data folders, hook: hooks/format.sh, when: { mode: *controllers }, each_folder: true }]
     scale: { option: controllers }
     run: &run
       jvm_options_before: -cp
@@ -446,7 +446,7 @@ roles:
       - { driver: kafka/in-sync }
   broker: &broker
     when: { combined: false }
-    count: { key: { name: brokers, default: 3, per_host: true } }
+    count: { key: { name: brokers, default: 3, per_host: true, first_beside: zookeeper } }
     id: { first: 1, last: 999, first_setting: first_id }
     # Clients authenticate with SASL at `secure`; brokers and sdtd with mutual TLS at `peers`. Further brokers on a host count
     # up from these ports.
@@ -501,7 +501,7 @@ roles:
     # Brokers have a replica of the metadata log, and read the controllers' addresses from it.
     readdress_hook: hooks/readdress.sh
     # The log directories of brokers that were migrated from ZooKeeper are not formatted again.
-    init: [{ name: format, hook: hooks/format.sh, when: { mode: [kraft, brokers-moved] }, each_folder: true }]
+    init: [{ name: format, text: format its data folders, hook: hooks/format.sh, when: { mode: [kraft, brokers-moved] }, each_folder: true }]
     run: *run
     dynamic_config: kafka/live
     conflicts: files/limits.j2

@@ -256,7 +256,7 @@ roles:
       - { template: programs/dump_script.py, path: "{{ paths.config }}/dump_script.py", on_change: nothing }
       - { template: _lib/programs/backup_report.py, path: "{{ paths.config }}/backup_report.py", on_change: nothing }
     init:
-      - { name: settings, hook: hooks/reset-settings.sh, after_start: true, again_unless: &in-effect { exec: { hook: hooks/settings.sh, within: 60 } } }
+      - { name: settings, text: remove settings that were made by hand, hook: hooks/reset-settings.sh, after_start: true, again_unless: &in-effect { exec: { hook: hooks/settings.sh, within: 60 } } }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run]
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", reload]

@@ -205,8 +205,8 @@ roles:
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
     init:
-      - { name: hdfs-folders, hook: hooks/hdfs-folders.sh, instances: first, within: 900, when: { storage: hdfs } }
-      - { name: sync-state, hook: hooks/sync-state.sh, when: { storage: local } }
+      - { name: hdfs-folders, text: create its folders in HDFS, hook: hooks/hdfs-folders.sh, instances: first, within: 900, when: { storage: hdfs } }
+      - { name: sync-state, text: make its writes durable, hook: hooks/sync-state.sh, when: { storage: local } }
     run: &run
       before_start: [/bin/sh, "{{ paths.config }}/{{ instance.role }}/prepare.sh"]
       tmp_folder: "{{ paths.data ~ '/storage/tmp' if instance.role == 'worker' }}"

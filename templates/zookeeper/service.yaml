@@ -100,7 +100,7 @@ roles:
     # No reload: the client port keeps the certificate that it loaded at startup.
     tls: {}
     memory: { heap: { percent: 8, min: 64, max: 512 }, overhead: 64 }
-    data: { marker: version-2, may_reinitialize: [quorum_of_others] }
+    data: { marker: version-2, may_reinitialize: [quorum_of_others], may_begin_anew: true }
     power_cut_loss: "{{ 'the writes of the last 30 seconds before it' if config.forceSync | default('yes') | string | lower in ['no', 'false'] }}"
     files:
       - { template: files/zoo.cfg.j2, path: "{{ paths.config }}/zoo.cfg" }
@@ -142,7 +142,8 @@ roles:
       env: { MALLOC_ARENA_MAX: "2" }
       open_files: 65536
       stop_within: 30
-      ready_within: 60
+      # Servers that start together can choose two leaders. They vote again after `initLimit`, and a pause of up to a minute.
+      ready_within: 120
       after_units: [time-sync.target]
     scale: { option: zookeepers }
     hidden_log_lines: ['Processing [a-z]{4} command from /', 'Unable to read additional data from client']

@@ -145,6 +145,7 @@ impl RelayFixture {
             basis: String::new(),
             memory: Vec::new(),
             new_instances: BTreeSet::new(),
+            package_titles: Default::default(),
             deleted_bytes: BTreeMap::new(),
             view: ClusterView {
                 security: sdtd_model::security::SecurityState::default(),

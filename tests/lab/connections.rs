@@ -97,12 +97,9 @@ pub fn a_spare_replaces_a_host_whose_name_is_gone(lab: &mut Lab) {
     run("deploy").assert_success();
     lab.run(&["kill", "pi1"]);
 
-    for command in ["stop", "start"] {
+    for command in ["stop", "start", "restart"] {
         run(&format!("{command} --only pi2")).assert_success();
     }
-    run("restart --only pi2")
-        .assert_code(6)
-        .assert_contains(&["pi1 does not answer"]);
     run("replace pi1 --with pi4")
         .assert_code(2)
         .assert_contains(&["--with pi4=ADDRESS"]);

@@ -198,7 +198,7 @@ fn quoted_after(output: &CommandOutput, start: &str) -> String {
 
 fn replace_by_following_the_messages(cli: &Cli) {
     let unreachable = run(cli, "replace pi1").assert_code(3);
-    let replace = quoted_after(&unreachable, "sdtd ").replace("OTHER", "pi5");
+    let replace = quoted_after(&unreachable, "sdtd ").replace("OTHER=ADDRESS", "pi5");
 
     let refused = run(cli, &replace).assert_code(6);
     let refused = refused.assert_contains(&["pi1 had the only replica", "topic conversation"]);

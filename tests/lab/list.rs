@@ -75,6 +75,8 @@ pub const TESTS: &[ClusterTest] = cluster_tests!["lab", InLab;
     Long: scale::produce_and_consume_find_a_new_broker "kafka zookeeper",
     Lab: main_job::the_readmes_cluster_is_scaled_migrated_and_upgraded_under_load "kafka zookeeper README.md",
     Lab: hadoop::failover::hbase_and_haproxy_follow_a_failover_of_the_namenode "haproxy hbase hdfs zookeeper",
+    Long: second_week::a_cluster_gets_a_standby_a_disk_and_a_spare_under_load "haproxy hbase hbase-gateway hdfs kafka zookeeper" within 90,
+    Long: second_week::hdfs_outlasts_a_frozen_datanode_and_the_loss_of_zookeeper "hbase hdfs zookeeper",
     Long: examples::the_minimal_example_grows_and_survives_a_drill "kafka zookeeper drill examples/minimal",
     Long: migrate::hosts_that_lose_their_disk_are_restored_during_a_migration "kafka zookeeper",
     Long: migrate::kafka_moves_to_kraft_and_back_under_load "kafka zookeeper" within 90,

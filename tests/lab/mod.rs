@@ -51,6 +51,7 @@ mod replace;
 mod replace_with;
 mod roll;
 mod scale;
+mod second_week;
 mod security;
 mod service_guide;
 mod small_stacks;

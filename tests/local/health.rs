@@ -47,6 +47,12 @@ pub fn a_lost_quorum_and_a_failed_start_are_explained() {
     });
 
     let text = std::fs::read_to_string(&path).unwrap();
+    cli.write_inventory(&format!("{text}drills: allowed\n"));
+    run("topics create weak --replication 1 --yes").assert_success();
+    run("drill run kill-leader --yes")
+        .assert_contains(&["may lose messages in the same fault: weak"]);
+    run("topics delete weak --yes").assert_success();
+
     cli.write_inventory(&text.replace("brokers: 3,", r#"brokers: 3, jvm: ["-XX:+UseZGX"],"#));
     for command in ["deploy --yes", "status", "logs --only kafka"] {
         let output = run(command).assert_contains(&["Unrecognized VM option 'UseZGX'"]);

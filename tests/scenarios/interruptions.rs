@@ -11,6 +11,7 @@ use sdtd_testkit::fake_host::{FakeHostState, StepFaultKind};
 
 use crate::support::harness::is_exhaustive;
 use crate::support::simulator::Simulator;
+use crate::support::simulator::commands::make_folder;
 use crate::support::simulator::invariants::ClusterSnapshot;
 use crate::support::simulator::services::SimulatedServices;
 use crate::support::simulator::step_observer::FaultRule;
@@ -686,5 +687,32 @@ fn maintenance_converges_after_the_run_is_killed_at_any_step() {
             set_fault_rules(&simulator, Vec::new());
             simulator.maintain(&hosts, "reboot").await.unwrap();
         }
+    });
+}
+
+/// Deploys a cluster, and edits its inventory so that Kafka's and ZooKeeper's data move to a disk.
+pub async fn prepare_disk_change() -> Simulator {
+    let mut simulator = Simulator::new();
+    ZOOKEEPER_INVENTORY.clone_into(&mut simulator.inventory);
+    assert!(simulator.deploy_fast().await.unwrap().report.is_complete());
+    for host in ["a", "b", "c"] {
+        simulator.edit_host(host, |state| {
+            make_folder(state, "/mnt/ssd");
+            state.data_disks.insert("/mnt/ssd".to_owned(), 9000);
+        });
+    }
+    simulator.inventory = simulator
+        .inventory
+        .replace(": 3 }", ": 3, data: /mnt/ssd }");
+    simulator
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_move_to_another_disk_converges_after_the_run_is_killed_at_sampled_steps() {
+    with_paused_time(async {
+        let mut simulator = prepare_disk_change().await;
+        let steps = interrupt_at_steps(&mut simulator, Interruption::Killed, Sample(2, 0)).await;
+        assert!(steps > 50, "{steps}");
     });
 }

@@ -151,6 +151,15 @@ fn a_change_converges_after_a_power_cut_at_any_step() {
     });
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_move_to_another_disk_converges_after_a_power_cut_at_sampled_steps() {
+    with_paused_time(async {
+        let mut simulator = super::interruptions::prepare_disk_change().await;
+        cut_at_steps(&mut simulator, Sample(3, 0)).await;
+    });
+}
+
 /// Returns the text of the notes on damaged files that `sdtd status` shows.
 async fn report_damaged_files(simulator: &Simulator) -> String {
     let (session, _collected) = simulator.create_session();

@@ -303,7 +303,7 @@ async fn add_and_remove(service: &ServiceName, cuts: (Interruption, Sample)) {
     let formats = back
         .done
         .iter()
-        .filter(|step| step.ends_with(": format (once)"));
+        .filter(|step| step.ends_with(": format its data folders"));
     assert_eq!(formats.count(), 0, "{service}");
 
     removed.restore(&simulator);

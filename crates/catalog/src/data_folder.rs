@@ -42,7 +42,8 @@ pub struct DataFolderSpec {
     #[serde(default)]
     pub sole_copies_hook: Option<String>,
     /// Whether the role's only instance may start empty once the user has accepted the data loss,
-    /// for services whose data no other service refers to.
+    /// for services whose data no other service refers to. In a static quorum, all members together
+    /// may, unless another service has `external_state` there that `is_data`.
     #[serde(default)]
     pub may_begin_anew: bool,
     /// How an instance that started with empty directories recovers its data, for services where

@@ -42,7 +42,9 @@ pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
 pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};
 pub use super::setting_condition::{ServiceDependency, SettingCondition};
 pub use super::setting_conflict::{KeyScope, SettingConflict};
-pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
+pub use super::setting_migration::{
+    IntermediateValue, MigrationStop, MigrationUndoHook, SettingMigration,
+};
 pub use super::shell_spec::ShellSpec;
 pub use super::topic_client::{OwnTopicSpec, ServiceLoginSpec};
 pub use super::version_spec::{FinalizationSpec, VersionSpec};

@@ -93,6 +93,23 @@ impl Probe {
         }
     }
 
+    /// Says what it means if the probe holds, without the words of the service's protocol.
+    #[must_use]
+    pub fn describe_success(&self) -> String {
+        match self {
+            Self::Tcp(port) => format!("its {port} port is open"),
+            Self::Http { port, .. } | Self::Send { port, .. } => {
+                format!("it answers well on its {port} port")
+            }
+            Self::Exec { hook, .. } => {
+                let name = hook.trim_start_matches("hooks/");
+                format!("test `{}`", name.trim_end_matches(".sh"))
+            }
+            Self::AnyOfRole { role, .. } => format!("a {role} is ready for it"),
+            _ => self.to_string(),
+        }
+    }
+
     /// Whether the probe is or contains a hook. Running a hook requires root on the host.
     #[must_use]
     pub fn runs_hook(&self) -> bool {

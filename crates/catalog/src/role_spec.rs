@@ -182,6 +182,10 @@ pub enum CountRule {
         /// stays single. For roles with the only copy of data, and a fixed `true_if_several` setting.
         #[serde(default)]
         standby_with: Option<ServiceName>,
+        /// A needed service that should not be alone on its host if it has a single instance: the
+        /// first instance of this role goes there. For services whose tutorials assume one machine.
+        #[serde(default)]
+        first_beside: Option<ServiceName>,
     },
     /// One instance on each host that `on:` in the inventory names; on all hosts if not given.
     Everywhere,
@@ -345,8 +349,8 @@ pub struct MemorySizeRule {
     /// The maximum size, in MiB.
     #[serde(with = "Mebibytes")]
     pub max: u64,
-    /// Whether this rule always applies, and the inventory's `heap:` only sets the heap of the
-    /// service's other roles.
+    /// Whether the service's `heap:` in the inventory only lowers `max`, and sets the heap of its
+    /// other roles. The role's own `heap:`, under `roles:`, sets this one.
     #[serde(default)]
     pub fixed_rule: bool,
 }
@@ -420,6 +424,10 @@ pub struct InitStepSpec {
     /// The step's name, such as `format`. Hosts record the step's completion under this name, so
     /// the name must not change.
     pub name: String,
+    /// What the step does, for the plan and the progress, such as `format its folder`; else the
+    /// name is shown.
+    #[serde(default)]
+    pub text: Option<String>,
     /// The hook in the service's folder: exit code 0 means success, any other code is a failure.
     /// The hook gets `SDTD_RESUMED=1` if an earlier run was interrupted, and `SDTD_JOINS=1` if
     /// other instances already have data.

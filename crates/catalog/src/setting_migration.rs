@@ -3,9 +3,12 @@
 //! A migration passes through intermediate values. All members reach one value before any member
 //! gets the next, and each step but the last can be undone.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use sdtd_model::id::RoleName;
 use sdtd_model::units::Seconds;
 
 use super::probe::Probe;
@@ -17,7 +20,8 @@ use super::setting_condition::SettingCondition;
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingMigration {
-    /// The migration's name on the command line: `other` gives `sdtd migrate other`.
+    /// The migration's name on the command line: `other` gives `sdtd migrate other`. With `stop`,
+    /// it only names the migration in messages: an edit of the inventory and a deploy make it.
     pub name: String,
     /// The setting's value before the migration.
     pub from: String,
@@ -25,6 +29,7 @@ pub struct SettingMigration {
     pub to: String,
     /// The intermediate values, in order. Users never write them; conditions (`when`) and
     /// templates read them.
+    #[serde(default)]
     pub through: Vec<IntermediateValue>,
     /// The versions or release lines of the service that support the migration.
     pub versions: Vec<String>,
@@ -35,6 +40,22 @@ pub struct SettingMigration {
     /// intermediate values have stopped.
     #[serde(default)]
     pub undo: Option<MigrationUndoHook>,
+    /// Makes the change in one step, which can't be undone, while the service and all that need it
+    /// are stopped. For services whose members can't run with different values.
+    #[serde(default)]
+    pub stop: Option<MigrationStop>,
+}
+
+/// What happens while a service is stopped for a migration.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MigrationStop {
+    /// What users have to know beforehand, such as an address that changes.
+    pub warning: String,
+    /// Hooks by role, which run once on each instance before it starts with the new value. On a new
+    /// member of a role that has data, they don't.
+    #[serde(default)]
+    pub before_start: BTreeMap<RoleName, MigrationUndoHook>,
 }
 
 /// An intermediate value of a migration.
@@ -51,7 +72,7 @@ pub struct IntermediateValue {
     pub undo_to: Option<String>,
 }
 
-/// A hook that undoes the changes that a migration made outside of files.
+/// A hook of a migration, for changes outside of files.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MigrationUndoHook {
@@ -110,7 +131,7 @@ impl SettingMigration {
         self.through.iter().any(|step| step.value == value)
     }
 
-    /// Returns the migration's hooks: those of its top-level `exec` probes, and its undo hook.
+    /// Returns the migration's hooks: those of its top-level `exec` probes, and all others.
     pub fn hooks(&self) -> impl Iterator<Item = &str> {
         let probe_hooks = self
             .through
@@ -120,7 +141,13 @@ impl SettingMigration {
                 Probe::Exec { hook, .. } => Some(hook.as_str()),
                 _ => None,
             });
-        probe_hooks.chain(self.undo.iter().map(|undo| undo.hook.as_str()))
+        let start_hooks = self.stop.iter().flat_map(|stop| stop.before_start.values());
+        probe_hooks.chain(
+            self.undo
+                .iter()
+                .chain(start_hooks)
+                .map(|hook| hook.hook.as_str()),
+        )
     }
 
     /// Returns the probes that must hold before a change to `value`: the `before_next` of the

@@ -175,12 +175,15 @@ impl HostFacts {
 }
 
 /// The size and the free space of a file system.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpace {
     /// The file system's total size in MiB.
     pub total_mb: u64,
     /// The file system's free space in MiB.
     pub free_mb: u64,
+    /// Where the disk is mounted; `None` for the root file system, and for one in memory.
+    #[serde(default)]
+    pub mount_point: Option<String>,
 }
 
 /// The text, permissions and owner of a file on a host.

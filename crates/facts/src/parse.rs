@@ -468,12 +468,15 @@ fn parse_first_address(line: &str) -> Option<String> {
 fn parse_df_line(line: &str) -> Option<DiskSpace> {
     // The device's name may have blanks. After the sizes comes a percentage, or else `-`.
     let fields: Vec<&str> = line.split_whitespace().collect();
-    let sizes = fields
+    let start = fields
         .windows(4)
-        .find(|four| four[3].ends_with('%') || four[3] == "-")?;
+        .position(|four| four[3].ends_with('%') || four[3] == "-")?;
+    let mount_point = fields[start + 4..].join(" ");
+    let is_disk = mount_point != "/" && !matches!(fields[0], "tmpfs" | "devtmpfs" | "udev");
     Some(DiskSpace {
-        total_mb: parse_kib(sizes[0])? / 1024,
-        free_mb: parse_kib(sizes[2])? / 1024,
+        total_mb: parse_kib(fields[start])? / 1024,
+        free_mb: parse_kib(fields[start + 2])? / 1024,
+        mount_point: is_disk.then_some(mount_point),
     })
 }
 

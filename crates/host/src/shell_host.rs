@@ -692,6 +692,7 @@ fn batch_timeout(steps: &[Step], patience: u32) -> Duration {
         Step::Unit { within, .. } | Step::Once { within, .. } => within + 60 * patience,
         Step::Distribution { .. } => 1200 * patience,
         Step::Remove { .. } => 300 * patience,
+        Step::MoveData { .. } => 24 * 3600,
         _ => 60 * patience,
     });
     Duration::from_secs(SYNC_TIMEOUT.as_secs() * patience + seconds.sum::<u64>())

@@ -63,6 +63,12 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
     text.push_str(AS_SERVICE_FUNCTIONS);
     text.push_str(LEDGER_FUNCTIONS);
     text.push_str(include_str!("steps.sh"));
+    if steps
+        .iter()
+        .any(|step| matches!(step, Step::MoveData { .. }))
+    {
+        text.push_str(include_str!("move_data.sh"));
+    }
 
     let valid_count = steps
         .iter()
@@ -134,6 +140,13 @@ fn find_invalid_operand(step: &Step) -> Option<&String> {
             hook, marker, user, ..
         } => [hook, marker].into_iter().chain(user).collect(),
         Step::Unit { unit, .. } => vec![unit],
+        Step::MoveData {
+            from,
+            to,
+            marker,
+            user,
+            ..
+        } => [from, to, marker].into_iter().chain(user).collect(),
         Step::GiveBack { path, mode, owner } => vec![path, mode, owner],
         Step::Remove { path, .. }
         | Step::RequireEmpty { path, .. }
@@ -345,6 +358,16 @@ fn step_call(
         Step::Remove { path, .. } => format!("remove {}", quote(path)),
         Step::RequireEmpty { path, .. } => format!("require_empty {}", quote(path)),
         Step::SetAside { path } => format!("set_aside {}", quote(path)),
+        Step::MoveData {
+            from,
+            to,
+            marker,
+            user,
+            ..
+        } => {
+            let [from, to, marker] = [from, to, marker].map(|path| quote(path));
+            format!("move_data {from} {to} {marker} {}", quote_owner(user))
+        }
         Step::RemoveEmpty { path } => format!("remove_empty {}", quote(path)),
         Step::GiveBack { path, mode, owner } => {
             format!("give_back {} {} {}", quote(path), quote(mode), quote(owner))

@@ -588,7 +588,7 @@ error_codes! {
 
     DataMissing "SDTD-DATA-01" {
         title: "The data of an instance are missing",
-        cause: "The instance had data in a folder, and the folder is empty now: a disk is not mounted or was replaced, or `data:` names another folder. The instance is not started without them.",
+        cause: "The instance had data in a folder, and the folder is empty now: a disk is not mounted or was replaced, or the data can't move to the folder that `data:` names. The instance is not started without them.",
         remedy: "Mount the disk or correct `data:`. If the data are lost, `sdtd deploy --reinitialize INSTANCE` starts the instance empty, and it copies them from the others.",
     }
     DataNotRecoverable "SDTD-DATA-02" {

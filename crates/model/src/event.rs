@@ -121,6 +121,9 @@ pub enum EventKind {
         host: HostName,
         /// The number of steps in the batch.
         steps: usize,
+        /// The step that runs from now on, if any.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        next: Option<String>,
     },
     /// A step ended (steps of a batch run in order).
     StepFinished {
@@ -128,6 +131,9 @@ pub enum EventKind {
         wave: String,
         /// The host on which the step ran.
         host: HostName,
+        /// The step that runs from now on, if any.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        next: Option<String>,
         /// A one-line description of the step.
         step: String,
         /// The step's outcome.

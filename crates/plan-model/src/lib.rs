@@ -43,8 +43,8 @@ pub use move_records::{
     MoveRecordLine, MovesByRole, RoleMoves, format_move_records, parse_move_records,
 };
 pub use plan::{
-    Batch, ClusterView, FolderClaim, InstanceView, MemoryBudget, MemoryDemand, PLAN_FORMAT_VERSION,
-    Plan, ResourceChange, RoleRef, RoleView, Step, UnitChange, Wave,
+    Batch, ClusterView, FolderClaim, InstanceView, MOVED_SUFFIX, MemoryBudget, MemoryDemand,
+    PLAN_FORMAT_VERSION, Plan, ResourceChange, RoleRef, RoleView, Step, UnitChange, Wave,
 };
 pub use service_change::ServiceChange;
 pub use service_change::{

@@ -26,7 +26,10 @@ use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};
 
 /// The version of the plan format. A saved plan of another version is refused.
-pub const PLAN_FORMAT_VERSION: u32 = 7;
+pub const PLAN_FORMAT_VERSION: u32 = 8;
+
+/// The end of the name that the marker of a data folder gets once its data are in another folder.
+pub const MOVED_SUFFIX: &str = ".moved";
 
 /// All changes that a command will make, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -57,6 +60,9 @@ pub struct Plan {
     /// known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub deleted_bytes: BTreeMap<HostName, BTreeMap<String, u64>>,
+    /// What the packages are whose names say nothing to users, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub package_titles: BTreeMap<String, String>,
 }
 
 impl Plan {
@@ -74,6 +80,7 @@ impl Plan {
             memory: Vec::new(),
             new_instances: BTreeSet::new(),
             deleted_bytes: BTreeMap::new(),
+            package_titles: BTreeMap::new(),
         }
     }
 
@@ -389,7 +396,7 @@ pub enum Step {
     },
     /// A hook that runs once only, such as to format a data folder.
     Once {
-        /// The name of the initialization step.
+        /// What the hook does, for people.
         name: String,
         /// The hook's path on the host.
         hook: String,
@@ -431,6 +438,20 @@ pub enum Step {
     SetAside {
         /// The data directory's path.
         path: String,
+    },
+    /// Copies the data of a stopped instance into an empty folder. The copy appears at once, and
+    /// just before that the old folder's marker gets [`MOVED_SUFFIX`]: no instance starts on both.
+    MoveData {
+        /// The folder that has the data.
+        from: String,
+        /// The empty folder.
+        to: String,
+        /// The path in a folder that exists as long as it holds the data.
+        marker: String,
+        /// The user that copies; `None`: the user that runs the step.
+        user: Option<String>,
+        /// The size of the data when the plan was made, if known.
+        bytes: Option<u64>,
     },
     /// Removes a directory only if it is empty, since other programs may use it too.
     RemoveEmpty {
@@ -546,11 +567,12 @@ impl fmt::Display for Step {
                 }
             }
             Self::Link { path, to, .. } => write!(f, "link {path} to {to}"),
-            Self::Once { name, .. } => write!(f, "{name} (once)"),
+            Self::Once { name, .. } => f.write_str(name),
             Self::Unit { unit, to, .. } => write!(f, "{to} {unit}"),
             Self::Remove { path, .. } => write!(f, "remove {path}"),
             Self::RequireEmpty { path, .. } => write!(f, "check that {path} has no data"),
             Self::SetAside { path } => write!(f, "move {path} aside, to {path}.damaged"),
+            Self::MoveData { from, to, .. } => write!(f, "copy the data from {from} to {to}"),
             Self::RemoveEmpty { path } => write!(f, "remove {path} if it is empty"),
             Self::GiveBack { path, .. } => {
                 write!(f, "empty {path} and keep it: it is older than the cluster")

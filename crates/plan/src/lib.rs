@@ -88,9 +88,7 @@ pub use operations::facts_requests::facts_requests;
 pub use operations::host_fixes::plan_fixes;
 pub use operations::jobs::plan_job_action;
 pub use operations::maintenance::{plan_start_host, plan_stop_host, plan_stops};
-pub use operations::start_stop::{
-    InstanceSelection, plan_restart, plan_start, plan_stop, restart_refusals,
-};
+pub use operations::start_stop::{InstanceSelection, plan_restart, plan_start, plan_stop};
 pub use packages::extra_files::{AddedPackageRequests, added_package_requests};
 pub use packages::relay_chains::{RelayChain, plan_relay_chains};
 pub use packages::{
@@ -122,6 +120,7 @@ pub use state::{ClusterState, agree};
 pub use status_notes::{StatusNotes, status_notes};
 pub use transitions::addresses::lost_voters_problem;
 pub use transitions::host_replacement::{hosts_being_replaced, unknown_host_refusal};
+pub use transitions::lost_quorums::{begins_anew, clients_of_store};
 pub use transitions::migrations::{postponed_migration_note, values_to_discover};
 pub use transitions::newer_version::NewerVersion;
 pub use transitions::packages_in_use::{different_package_warnings, hosts_lacking};

@@ -3,8 +3,8 @@
 //! A plan has these parts, each of which waits for all before it:
 //!
 //! 1. Jobs that must not run during the change are stopped, and connectors are removed.
-//! 2. Services that have left the inventory are stopped, and their units and files are removed. If
-//!    the cluster has moved to another network, all other services stop too.
+//! 2. Services that have left the inventory are stopped, and their units and files are removed. Then
+//!    the services stop that can't run during the change (`operations/full_stop.rs`).
 //! 3. The phases: one for each value of a migration or each security step, and usually a single
 //!    one. A phase consists of stages, which `stage_planner.rs` plans.
 //! 4. What is left of removed services is deleted.
@@ -13,7 +13,7 @@
 //! Each part is planned from the facts predicted for the end of the parts before it. A refusal
 //! anywhere refuses the whole plan, so nothing changes unless every step to the end is known.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tracing::debug;
 
@@ -23,7 +23,7 @@ use sdtd_inventory::{Cluster, Firewall, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
-use sdtd_plan_model::{Plan, ResourceChange, Step, Wave};
+use sdtd_plan_model::{ClusterView, Plan, ResourceChange, Step, Wave};
 
 use crate::check;
 use crate::check::change_warnings::{change_warnings, parse_problems};
@@ -42,10 +42,11 @@ use crate::input::plan_basis::plan_basis;
 use crate::input::roll_options;
 use crate::input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
 use crate::operations::connectors::{connector_change_waves, connector_removal_waves};
+use crate::operations::full_stop::{select_with_dependents, stop_waves};
 use crate::operations::jobs::{job_start_waves, job_stop_waves};
-use crate::operations::relocation;
 use crate::operations::schedule::append_waves;
 use crate::operations::service_removal;
+use crate::operations::start_stop::InstanceSelection;
 use crate::placement::Placement;
 use crate::placement::heaps::HeapSizes;
 use crate::placement::heaps::reported_memory_of_board;
@@ -66,6 +67,7 @@ use crate::state::{agree, renames};
 use crate::transitions::default_standbys::missing_standby_refusals;
 use crate::transitions::finalization::{finalization_spec, versions_not_finalized};
 use crate::transitions::host_replacement;
+use crate::transitions::lost_quorums::clients_of_lost_quorums;
 use crate::transitions::migrations;
 use crate::transitions::migrations::MigrationPhase;
 use crate::transitions::relocation::{is_relocated, relocation_warning};
@@ -127,10 +129,11 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         append_in_sequence(&mut plan, waves);
         hosts = PredictedHosts::with_facts(input, facts_after);
     }
-    if is_relocated(input) {
-        let (waves, facts_after) = relocation::stop_waves(hosts.input(input), &plan.view);
+    plan.warnings
+        .extend(is_relocated(input).then(|| relocation_warning(input)));
+    if let Some(selection) = instances_to_stop_first(input, &plan.view, &phases) {
+        let (waves, facts_after) = stop_waves(hosts.input(input), &plan.view, &selection);
         append_waves(&mut plan.waves, waves);
-        plan.warnings.push(relocation_warning(input));
         hosts = PredictedHosts::with_facts(input, facts_after);
     }
 
@@ -190,6 +193,22 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         "the plan is complete"
     );
     Ok(plan)
+}
+
+/// Selects the instances that can't run during the plan (`operations/full_stop.rs`).
+fn instances_to_stop_first(
+    input: PlanInput<'_>,
+    view: &ClusterView,
+    phases: &[MigrationPhase<'_>],
+) -> Option<InstanceSelection> {
+    if is_relocated(input) {
+        return Some(InstanceSelection::default());
+    }
+    let transitions = phases.iter().filter_map(|phase| phase.transition.as_ref());
+    let migrating = transitions.filter(|transition| transition.stop.is_some());
+    let mut services = clients_of_lost_quorums(input);
+    services.extend(migrating.map(|transition| transition.service.clone()));
+    select_with_dependents(input.cluster, view, services)
 }
 
 /// Whether a plan adds a service, or changes security or the firewall. Only such plans list the
@@ -366,8 +385,21 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Result<Pla
         left,
         memory: memory_budgets(&context),
         new_instances,
+        package_titles: package_titles(input),
         ..Plan::new(plan_basis(input), view, Vec::new())
     })
+}
+
+/// Returns the titles of the packages without instances, unless a title only repeats the name.
+fn package_titles(input: PlanInput<'_>) -> BTreeMap<String, String> {
+    let folders = input.catalog.folders_of(input.cluster.services.keys());
+    let titles = folders.into_iter().filter_map(|(name, folder)| {
+        let title = &folder.descriptor.title;
+        let word = name.as_str().trim_end_matches(char::is_numeric);
+        let is_new = folder.descriptor.roles.is_empty() && !title.to_lowercase().contains(word);
+        is_new.then(|| (name.to_string(), title.clone()))
+    });
+    titles.collect()
 }
 
 fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet<InstanceId> {

@@ -54,7 +54,9 @@ use crate::records::removed_services::find_removed_services;
 use crate::render::cache::RenderCache;
 use crate::render::context::RenderContext;
 use crate::state::previous::PreviousHostState;
+use crate::transitions::disk_changes::{FolderChange, folder_change_refusals, folder_changes};
 use crate::transitions::host_replacement;
+use crate::transitions::lost_quorums::begins_anew;
 use crate::transitions::relocation::is_relocated;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members.
@@ -185,9 +187,19 @@ pub(super) fn plan_stage(
         &input.options.instances_to_reinitialize,
     ));
 
+    let folder_changes = folder_changes(input, &desired);
+    let has_other_change = has_other_change(input, stage);
+    refused.extend(folder_change_refusals(
+        input,
+        &folder_changes,
+        has_other_change,
+    ));
+
     for instance in &mut desired {
-        drop_used_first_start_files(context, instance, initialized_data);
-        mark_init_steps_to_repeat(instance, initialized_data, input.facts);
+        if !begins_anew(input, &RoleRef::of_instance(&instance.member.id)) {
+            drop_used_first_start_files(context, instance, initialized_data);
+        }
+        mark_init_steps_to_repeat(instance, initialized_data, input.facts, &folder_changes);
     }
     refuse_if_any(refused)?;
 
@@ -202,6 +214,7 @@ pub(super) fn plan_stage(
         desired: &desired,
         leaving: &leaving,
         obsolete_files: &obsolete_files,
+        folder_changes: &folder_changes,
         trees,
         is_relocated: is_relocated(input),
     };
@@ -212,6 +225,17 @@ pub(super) fn plan_stage(
         warnings,
         desired,
     })
+}
+
+/// Whether a stage is part of a change during which no data move to another disk.
+fn has_other_change(input: PlanInput<'_>, stage: &ScalingStage) -> bool {
+    let is_rollback = input.options.is_rollback && input.options.instances_to_roll_back.is_empty();
+    is_rollback
+        || !stage.is_final()
+        || !stage.placement.leaving.is_empty()
+        || input.transition.is_some()
+        || input.cluster.security.previous.is_some()
+        || is_relocated(input)
 }
 
 /// Runs the preflight checks. Fails if any check fails; else returns the checks that warn.
@@ -433,6 +457,9 @@ fn obstacle_to_rollback(stage: &StageContext<'_>) -> Option<&'static str> {
     if stage.is_relocated {
         return Some("the hosts no longer have their old addresses");
     }
+    if !stage.folder_changes.is_empty() {
+        return Some("data move to another disk");
+    }
     if input.transition.is_some() {
         return Some("a setting is migrated");
     }
@@ -603,13 +630,19 @@ fn mark_init_steps_to_repeat(
     desired: &mut DesiredInstance,
     initialized_data: &InitializedData,
     facts: &BTreeMap<HostName, HostFacts>,
+    folder_changes: &[FolderChange],
 ) {
     let Some(facts) = facts.get(&desired.member.id.host) else {
         return;
     };
+    let gets_copy = |folder: &String| {
+        let mut changes = folder_changes.iter();
+        changes.any(|change| change.id == desired.member.id && change.to == *folder)
+    };
     let has_new_folder = desired
         .guards
         .iter()
+        .filter(|guard| !gets_copy(&guard.folder))
         .any(|guard| !facts.markers.contains(&guard.marker) && !initialized_data.has_folder(guard));
 
     for step in &mut desired.init_steps {

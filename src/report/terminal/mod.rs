@@ -108,10 +108,14 @@ impl TerminalReporter {
                 self.update_wave(wave);
             }
             EventKind::WaveFinished { wave, .. } => self.end_wave(wave),
-            EventKind::BatchStarted { wave, host, .. } => self.update_step(wave, host, "starting"),
-            EventKind::StepFinished {
-                wave, host, step, ..
-            } => self.update_step(wave, host, step),
+            EventKind::BatchStarted {
+                wave, host, next, ..
+            }
+            | EventKind::StepFinished {
+                wave, host, next, ..
+            } => {
+                self.update_step(wave, host, next.as_deref().unwrap_or("working"));
+            }
             EventKind::Transfer {
                 host,
                 what,

@@ -25,6 +25,7 @@ fn broken() -> Problem {
 fn step(name: &str, text: &str, outcome: Outcome, took_ms: u64) -> EventKind {
     let (wave, step) = ("db: start".to_owned(), text.to_owned());
     EventKind::StepFinished {
+        next: None,
         wave,
         host: host(name),
         step,
@@ -35,6 +36,7 @@ fn step(name: &str, text: &str, outcome: Outcome, took_ms: u64) -> EventKind {
 
 fn batch(name: &str, steps: usize) -> EventKind {
     EventKind::BatchStarted {
+        next: None,
         wave: "db: start".to_owned(),
         host: host(name),
         steps,

@@ -170,6 +170,7 @@ fn describe_step(step: &Step) -> Section {
         | Step::Remove { .. }
         | Step::RequireEmpty { .. }
         | Step::SetAside { .. }
+        | Step::MoveData { .. }
         | Step::RemoveEmpty { .. }
         | Step::GiveBack { .. }
         | Step::RemoveUser { .. } => (step.to_string(), String::new()),

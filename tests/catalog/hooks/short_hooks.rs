@@ -54,27 +54,6 @@ fn a_hook_passes_on_the_result_of_its_program() {
             "no quorum",
         ),
         (
-            "hdfs/hooks/format-zk.sh",
-            "failover/format-zk.sh",
-            "format_zk() { echo made; }",
-            0,
-            "made",
-        ),
-        (
-            "hdfs/hooks/format-zk.sh",
-            "failover/format-zk.sh",
-            "format_zk() { return 2; }",
-            0,
-            "it is there already",
-        ),
-        (
-            "hdfs/hooks/format-zk.sh",
-            "failover/format-zk.sh",
-            "format_zk() { echo away; return 1; }",
-            1,
-            "away",
-        ),
-        (
             "hbase/hooks/canary.sh",
             "tools/run.sh",
             "run() { echo noise; }",

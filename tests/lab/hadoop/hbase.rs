@@ -7,7 +7,7 @@ use crate::support::lab::Lab;
 use super::find_host_with_unit;
 use super::hdfs::as_user;
 
-/// A small Java client, since HBase's own shell is in no Maven repository.
+/// A small Java client, since HBase's own shell is not in the package from Maven.
 const CLIENT_SOURCE: &str = include_str!("Rows.java");
 
 /// Starts a client that writes rows, numbered from `first`, until [`stop_writer`] is called.

@@ -32,12 +32,11 @@ const TIMEOUT: u64 = 1200;
 /// The initial handler count of a region server.
 const INITIAL_HANDLERS: u32 = 10;
 
-/// Writes the stack's inventory. HDFS is set to detect a dead host within a minute.
+/// Writes the stack's inventory.
 fn write_inventory(cli: &Cli, handlers: u32) -> PathBuf {
     let shipped =
         std::fs::read_to_string(project_path("tests/fixtures/pipelines/whole-stack.yaml")).unwrap();
-    let recheck = "datanodes: 5, config: { dfs.namenode.heartbeat.recheck-interval: 10000 }";
-    let text = adapt_to_lab(&shipped).replace("datanodes: 5", recheck);
+    let text = adapt_to_lab(&shipped);
     let handlers = format!("hbase: {{ config: {{ hbase.regionserver.handler.count: {handlers} }},");
     cli.write_inventory(&text.replace("hbase: {", &handlers))
 }

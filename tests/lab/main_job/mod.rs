@@ -74,13 +74,13 @@ pub(super) fn copy_from_readme(cli: &Cli) -> [String; 3] {
 }
 
 /// The README's reader confirms the prompts by hand; here `--yes` does.
-fn try_run(cli: &Cli, script: &str) -> CommandOutput {
+pub(super) fn try_run(cli: &Cli, script: &str) -> CommandOutput {
     let script = format!("sdtd() {{ command sdtd \"$@\" --yes; }}\n{script}");
     run_with_timeout(&mut cli.shell(&script), 900)
 }
 
 #[track_caller]
-fn run_stage(cli: &Cli, command: &str) -> CommandOutput {
+pub(super) fn run_stage(cli: &Cli, command: &str) -> CommandOutput {
     let output = try_run(cli, command).assert_success();
     let command = command.split('#').next().unwrap().trim();
     report_progress(&format!("{command}: {:.0?}", output.took));
@@ -141,13 +141,13 @@ fn assert_newest_kafka_runs_without_zookeeper(lab: &Lab) {
 
 /// `NumberProducer.java`. Debian's kcat is no judge of duplicates and losses as a writer: its
 /// librdkafka 2.0 can lose track of its sequence numbers when a partition gets another leader.
-struct Producer<'a> {
+pub(super) struct Producer<'a> {
     cli: &'a Cli,
     process: RunningCommand,
 }
 
 impl<'a> Producer<'a> {
-    fn start(cli: &'a Cli) -> Self {
+    pub(super) fn start(cli: &'a Cli) -> Self {
         let (config, source) = (
             ssh_config(),
             project_path("tests/lab/main_job/NumberProducer.java"),
@@ -169,7 +169,7 @@ impl<'a> Producer<'a> {
     /// Waits until the topic has each number that was sent so far, and enough new ones to reach
     /// every partition.
     #[track_caller]
-    fn assert_all_are_stored(&mut self) {
+    pub(super) fn assert_all_are_stored(&mut self) {
         let count = count_sent(self.cli) + 10 * PARTITIONS;
         wait_for("the topic has each number once", 150, || {
             let stored = read_numbers(self.cli);
@@ -199,7 +199,7 @@ impl<'a> Producer<'a> {
         )
     }
 
-    fn finish(self) {
+    pub(super) fn finish(self) {
         self.cli.write("stop", "");
         let timeout = self.process.elapsed().as_secs() + 90;
         self.process.wait(timeout).assert_success();

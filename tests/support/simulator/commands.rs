@@ -53,12 +53,8 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["deploy", "--max-unavailable", width] => {
             return deploy_with_max_unavailable(simulator, width).await;
         }
-        ["deploy", "--reinitialize", id] => {
-            let ids = id.split(',').map(|id| id.parse().unwrap());
-            simulator.reinitialize.extend(ids);
-            let output = deploy(simulator).await;
-            simulator.reinitialize.clear();
-            return output;
+        ["deploy", "--reinitialize", ids, ref more @ ..] => {
+            return reinitialize(simulator, ids, more).await;
         }
         [command @ ("deploy" | "plan"), "--delete-data", service] => {
             return delete_data(simulator, command, service).await;
@@ -89,6 +85,12 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
             simulator.finalize_migration = Some(service.parse().unwrap());
             let output = deploy(simulator).await;
             simulator.finalize_migration = None;
+            return output;
+        }
+        ["restart", selection, "--accept-unavailable"] => {
+            simulator.accepts_outage = true;
+            let output = run_lifecycle_command(simulator, &["restart", selection]).await;
+            simulator.accepts_outage = false;
             return output;
         }
         ["stop" | "start" | "restart" | "rollback" | "destroy", ..] => {
@@ -123,6 +125,22 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         _ => return run_host_property_command(simulator, &words, &given()),
     }
     String::new()
+}
+
+/// `more` is empty, or `--accept-loss NAME`.
+async fn reinitialize(simulator: &mut Simulator, ids: &str, more: &[&str]) -> String {
+    simulator
+        .reinitialize
+        .extend(ids.split(',').map(|id| id.parse().unwrap()));
+    simulator
+        .accepted_losses
+        .extend(more.get(1).map(ToString::to_string));
+    simulator.observer.lock().unwrap().allows_shutdown = !more.is_empty();
+    let output = deploy(simulator).await;
+    simulator.observer.lock().unwrap().allows_shutdown = false;
+    simulator.reinitialize.clear();
+    simulator.accepted_losses.clear();
+    output
 }
 
 /// Runs the commands that change a host's properties.
@@ -185,6 +203,12 @@ fn run_host_state_command(simulator: &mut Simulator, words: &[&str], given: &str
         }),
         ["edit", host, path] => write_file(simulator, host, path, given),
         ["folder", host, path] => simulator.edit_host(host, |state| make_folder(state, path)),
+        ["disk", host, path, free_mb] => simulator.edit_host(host, |state| {
+            make_folder(state, path);
+            state
+                .data_disks
+                .insert(path.to_owned(), free_mb.parse().unwrap());
+        }),
         ["wipe", host, folder] => simulator.edit_host(host, |state| {
             let below = format!("{folder}/");
             state.files.retain(|path, _| !path.starts_with(&below));
@@ -552,7 +576,7 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
     }
 
     simulator.observer.lock().unwrap().allows_shutdown =
-        !matches!(words[0], "restart" | "rollback");
+        simulator.accepts_outage || !matches!(words[0], "restart" | "rollback");
     let result = simulator.apply(planned).await;
     simulator.observer.lock().unwrap().allows_shutdown = false;
     match result {

@@ -105,6 +105,8 @@ pub struct Simulator {
     pub roll: RollOptions,
     /// Whether `--accept-unavailable` is given.
     pub accepts_outage: bool,
+    /// The names given to `--accept-loss`.
+    pub accepted_losses: BTreeSet<String>,
     pub hosts_to_forget: BTreeSet<HostName>,
     /// The security change that a deploy makes.
     pub security: Option<SecurityAction>,
@@ -151,6 +153,7 @@ impl Simulator {
             verifies_packages: false,
             roll: RollOptions::default(),
             accepts_outage: false,
+            accepted_losses: BTreeSet::new(),
             hosts_to_forget: BTreeSet::new(),
             security: None,
             secrets: ClusterSecrets::default(),
@@ -291,7 +294,7 @@ impl Simulator {
             action,
             roll_options: self.roll.clone(),
             accepts_outage: self.accepts_outage,
-            accepted_losses: BTreeSet::new(),
+            accepted_losses: self.accepted_losses.clone(),
         }
     }
 

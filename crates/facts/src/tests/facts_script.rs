@@ -179,6 +179,7 @@ fn df_output_allows_spaces_and_is_never_matched_to_a_wrong_path() {
         let space = DiskSpace {
             total_mb: 4,
             free_mb: 3,
+            mount_point: Some("/mnt/disk 1".to_owned()),
         };
         let facts = collect_facts(&test, &request);
         assert_eq!(facts.disks, [("/".to_owned(), space)].into());

@@ -167,3 +167,46 @@ fn set_aside_never_overwrites_an_earlier_copy() {
         assert!(ledger.owns_path(&test.path_text("host/data.damaged-2/log")));
     }
 }
+
+/// Each sync is a state that a power cut can leave. A run that finds it must end with all data in
+/// the new folder, and in no state may both folders have the marker.
+#[test]
+fn a_move_is_finished_from_each_state_on_the_disk() {
+    for test in ShellTest::in_each_shell() {
+        let step = |root: &str| Step::MoveData {
+            from: test.path_text(&format!("{root}/it's old")),
+            to: test.path_text(&format!("{root}/new")),
+            marker: "current/VERSION".to_owned(),
+            user: None,
+            bytes: None,
+        };
+        test.write("host/it's old/current/VERSION", "1");
+        test.write("host/it's old/.lock", "2");
+        std::fs::create_dir(test.path("host/new")).unwrap();
+        let (answers, syncs) = run_with_snapshots(&test, &[step("host")]);
+        assert_eq!((answers.as_str(), syncs), ("@sdtd 1 changed\n", 3));
+        for n in 1..=syncs {
+            let kept = test.path(&format!("cut-{n}"));
+            std::fs::rename(test.path(&format!("disk-{n}/host")), kept).unwrap();
+        }
+
+        for root in ["cut-1", "cut-2", "cut-3", "host"] {
+            let has_marker = |folder| {
+                test.path(&format!("{root}/{folder}/current/VERSION"))
+                    .exists()
+            };
+            assert!(!(has_marker("it's old") && has_marker("new")), "{root}");
+            // The instance has run again on the old folder.
+            let last = if has_marker("it's old") { "3" } else { "2" };
+            test.write(&format!("{root}/it's old/.lock"), last);
+
+            run_with_snapshots(&test, &[step(root)]);
+            assert_eq!(
+                test.list(&format!("{root}/new")),
+                [".lock", "current", "current/VERSION"]
+            );
+            assert_eq!(test.read(&format!("{root}/new/.lock")), last, "{root}");
+            assert!(!has_marker("it's old"), "{root}");
+        }
+    }
+}

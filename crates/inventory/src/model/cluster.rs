@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition, secret_setting_name};
+use sdtd_catalog::descriptor::MemorySizeRule;
 use sdtd_model::id::{
     ClusterName, ConnectorName, HostName, JobName, LoginName, RoleName, ServiceName,
 };
@@ -265,6 +266,9 @@ pub struct Service {
     pub per_host: u16,
     /// The heap or cache in MiB; by default it is computed from the host's memory.
     pub heap_mb: Option<u64>,
+    /// The heaps or caches of single roles, in MiB.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub heap_by_role: BTreeMap<RoleName, u64>,
     /// Configuration keys of the upstream software, from `config:`.
     pub config: BTreeMap<String, String>,
     /// Ports by name, if they differ from the descriptor's.
@@ -304,6 +308,37 @@ impl Service {
     #[must_use]
     pub fn is_app(&self) -> bool {
         self.version == APP_VERSION && self.roles.contains_key(APP_ROLE)
+    }
+
+    /// Returns the folders that `data:` names for a host; empty if it has the default one.
+    #[must_use]
+    pub fn data_on(&self, host: &HostName) -> &[String] {
+        let own = self.hosts.get(host).map(|own| &own.data);
+        own.filter(|folders| !folders.is_empty())
+            .unwrap_or(&self.data)
+    }
+
+    /// Returns the `heap:` that the inventory gives to a role on a host, in MiB, and the keys below
+    /// the service that lead to it. For a role with a `fixed_rule`, only its own `heap:` counts.
+    #[must_use]
+    pub fn given_heap<'a>(
+        &self,
+        host: &'a HostName,
+        role: &'a RoleName,
+        rule: MemorySizeRule,
+    ) -> Option<(u64, Vec<&'a str>)> {
+        let of_role = self
+            .heap_by_role
+            .get(role)
+            .map(|mb| (*mb, vec!["roles", role.as_str()]));
+        if rule.fixed_rule {
+            return of_role;
+        }
+        let of_host = self.hosts.get(host).and_then(|own| own.heap_mb);
+        let of_host = of_host.map(|mb| (mb, vec!["hosts", host.as_str()]));
+        of_host
+            .or(of_role)
+            .or(self.heap_mb.map(|mb| (mb, Vec::new())))
     }
 
     /// Returns the process options of a role on a host. The host's values override the role's,

@@ -19,6 +19,7 @@ use sdtd_model::secret;
 use super::reader::{InventoryReader, describe_value};
 use crate::diagnostics::finding::Finding;
 use crate::diagnostics::nearest::{did_you_mean, quote_for_message};
+use crate::model::cluster::Service;
 use crate::model::process::{ExtraFile, FileSource, ProcessOptions};
 use crate::schema::keys::{ProcessKey, TableKey};
 use crate::schema::service_options::{accepts_heap, role_keys, takes_jvm_options};
@@ -39,17 +40,17 @@ pub(super) struct ProcessOptionReader<'a> {
 }
 
 impl ProcessOptionReader<'_> {
-    /// Reads `roles:`, the process options of single roles. Reports unknown roles.
+    /// Reads `roles:`, the heaps and process options of single roles. Reports unknown roles.
     pub(super) fn read_by_role(
         &self,
         reader: &mut InventoryReader<'_>,
         node: &YamlNode,
-    ) -> BTreeMap<RoleName, ProcessOptions> {
+        service: &mut Service,
+    ) {
         let roles = &self.descriptor.roles;
         let names: Vec<&str> = roles.keys().map(RoleName::as_str).collect();
         let what = format!("`roles` of `{}`", self.service);
 
-        let mut all = BTreeMap::new();
         for entry in reader.map_entries(node, &what) {
             let Some((role, _)) = roles.get_key_value(entry.key.as_str()) else {
                 reader.report_unknown_key(entry, &what, &names);
@@ -57,12 +58,19 @@ impl ProcessOptionReader<'_> {
             };
             let what = format!("role `{role}` of `{}`", self.service);
             let mut options = ProcessOptions::default();
-            for field in reader.known_entries(&entry.node, &what, &role_keys(self.descriptor)) {
-                self.read_option(reader, field, &mut options);
+            for field in reader.known_entries(&entry.node, &what, &role_keys(self.descriptor, role))
+            {
+                if field.key == self.descriptor.memory_key() {
+                    let heap = reader.read_size_mb(&field.node, &field.key);
+                    service
+                        .heap_by_role
+                        .extend(heap.map(|mb| (role.clone(), mb)));
+                } else {
+                    self.read_option(reader, field, &mut options);
+                }
             }
-            all.insert(role.clone(), options);
+            service.process_by_role.insert(role.clone(), options);
         }
-        all
     }
 
     /// Reads `jvm`, `env` or `files` (also from the disk), replaces that part of `into`, and

@@ -51,6 +51,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
         default_standbys: BTreeMap::new(),
         per_host: 1,
         heap_mb: None,
+        heap_by_role: BTreeMap::new(),
         config: BTreeMap::new(),
         ports: BTreeMap::new(),
         data: Vec::new(),
@@ -134,7 +135,8 @@ impl ServiceReadContext<'_> {
                     .read_option(reader, entry, &mut service.process);
             }
             ServiceOptionType::Roles => {
-                service.process_by_role = self.process_option_reader().read_by_role(reader, node);
+                self.process_option_reader()
+                    .read_by_role(reader, node, service);
             }
             // `read_service` reads these keys itself, since other keys depend on them.
             ServiceOptionType::Version

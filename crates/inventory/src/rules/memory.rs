@@ -3,7 +3,7 @@
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::MemorySpec;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::id::HostName;
+use sdtd_model::id::{HostName, RoleName};
 
 use super::placed_role::{possible_hosts, roles_with_placement};
 use crate::diagnostics::finding::Finding;
@@ -24,6 +24,7 @@ struct MemoryShare<'a> {
 /// A role whose descriptor states how much memory it needs.
 struct RoleWithMemory<'a> {
     service: &'a Service,
+    name: &'a RoleName,
     placement: &'a RolePlacement,
     needs: MemorySpec,
     max_per_host: u16,
@@ -92,9 +93,10 @@ fn memory_shares<'a>(
 fn roles_with_memory<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<RoleWithMemory<'a>> {
     let mut all = Vec::new();
     for service in cluster.services.values() {
-        for (_, role, placement) in roles_with_placement(service, catalog) {
+        for (name, role, placement) in roles_with_placement(service, catalog) {
             all.extend(role.memory.map(|needs| RoleWithMemory {
                 service,
+                name,
                 placement,
                 needs,
                 max_per_host: role.max_per_host(service.per_host),
@@ -116,21 +118,14 @@ fn memory_share<'a>(
     let needs = role.needs;
     let key = catalog.memory_key(&service.name);
     let name = service.name.as_str();
-    let host_heap = service.hosts.get(host).and_then(|own| own.heap_mb);
-    let given = if let Some(heap) = host_heap {
-        let path = ["services", name, "hosts", host.as_str(), key];
-        Some((heap, Some(root.span_to_show(&path))))
-    } else {
-        service
-            .heap_mb
-            .map(|heap| (heap, Some(root.span_to_show(&["services", name, key]))))
-    };
-
-    let (heap, given) = match (needs.size_rule(), given) {
-        (Some(rule), Some(given)) if !rule.fixed_rule => given,
+    let rule = needs.size_rule();
+    let (heap, given) = match rule.and_then(|rule| service.given_heap(host, role.name, rule)) {
+        Some((heap, keys)) => {
+            let path = [&["services", name], &keys[..], &[key]].concat();
+            (heap, Some(root.span_to_show(&path)))
+        }
         // A heap that the inventory does not set can shrink to its minimum.
-        (Some(rule), _) => (rule.min, None),
-        (None, _) => (0, None),
+        None => (rule.map_or(0, |rule| rule.min), None),
     };
     MemoryShare {
         service,

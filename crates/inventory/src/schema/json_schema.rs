@@ -287,10 +287,10 @@ fn service_option_schema(
             key_type_schema(what, catalog)
         }
         ServiceOptionType::Roles => {
-            let role_options = object_schema(&role_keys(descriptor), &[], catalog);
+            let role_options = |role| object_schema(&role_keys(descriptor, role), &[], catalog);
             let roles = descriptor.roles.keys();
             let properties: Map<String, Json> = roles
-                .map(|role| (role.to_string(), role_options.clone()))
+                .map(|role| (role.to_string(), role_options(role)))
                 .collect();
             json!({ "type": "object", "additionalProperties": false, "properties": properties })
         }

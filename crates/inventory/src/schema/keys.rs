@@ -378,7 +378,12 @@ key_table! {
 }
 
 /// The keys of a role under `roles:` of a service.
-pub(crate) const ROLE: &[InventoryKey] = &[JVM, ENV];
+pub(crate) const ROLE: &[InventoryKey] = &[
+    inventory_key("heap", InventoryKeyType::Size, "The heap of this role."),
+    inventory_key("cache", InventoryKeyType::Size, "The cache of this role."),
+    JVM,
+    ENV,
+];
 
 /// The keys of a file under `files:` that is given by its text instead of a path.
 pub(crate) const FILE: &[InventoryKey] = &[inventory_key(

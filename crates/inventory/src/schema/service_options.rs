@@ -101,13 +101,11 @@ pub(crate) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
     }
     if accepts_heap(descriptor) {
         let key = descriptor.memory_key();
-        add(
-            key,
-            ServiceOptionType::Heap,
-            &format!(
-                "The {key}, such as `256M`; if not given, a share of the host's memory, reduced if the host's services would not fit."
-            ),
+        let help = format!(
+            "The {key}, such as `256M`; if not given, a share of the host's memory, reduced if the host's services would not fit.{}",
+            describe_limited_roles(descriptor)
         );
+        add(key, ServiceOptionType::Heap, &help);
     }
     if descriptor.config.is_some() {
         add(
@@ -191,14 +189,31 @@ pub(crate) fn is_written_by_users(descriptor: &ServiceDescriptor, name: &str) ->
         && logins.all(|login| login.password != name)
 }
 
+/// Returns a sentence on the roles for which the service's `heap:` is only a limit, if it has any.
+fn describe_limited_roles(descriptor: &ServiceDescriptor) -> String {
+    let limited = descriptor.roles.iter().filter_map(|(role, spec)| {
+        spec.memory?
+            .size_rule()?
+            .fixed_rule
+            .then(|| format!("`{role}`"))
+    });
+    match Vec::from_iter(limited).join(", ").as_str() {
+        "" => String::new(),
+        roles => format!(" For {roles} it only limits that share; set theirs under `roles`."),
+    }
+}
+
 fn roles_key_help(descriptor: &ServiceDescriptor) -> String {
     let names = descriptor.roles.keys().map(|role| format!("`{role}`"));
     let names: Vec<String> = names.collect();
-    let keys = role_keys(descriptor);
-    let key_names: Vec<String> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
+    let keys = descriptor
+        .roles
+        .keys()
+        .flat_map(|role| role_keys(descriptor, role));
+    let keys: IndexSet<String> = keys.map(|key| format!("`{}`", key.name)).collect();
     format!(
         "{} for single roles, by role: {}.",
-        key_names.join(" and "),
+        Vec::from_iter(keys).join(", "),
         names.join(", ")
     )
 }
@@ -285,8 +300,15 @@ fn has_process_key(descriptor: &ServiceDescriptor, key: &InventoryKey) -> bool {
 }
 
 /// Returns the keys that a service accepts for a role under its `roles:`.
-pub(crate) fn role_keys(descriptor: &ServiceDescriptor) -> Vec<InventoryKey> {
-    process_keys(descriptor, ROLE)
+pub(crate) fn role_keys(descriptor: &ServiceDescriptor, role: &RoleName) -> Vec<InventoryKey> {
+    let has_size = descriptor.roles[role]
+        .memory
+        .is_some_and(|memory| memory.size_rule().is_some());
+    let mut keys = process_keys(descriptor, ROLE);
+    keys.retain(|key| {
+        key.takes != InventoryKeyType::Size || has_size && key.name == descriptor.memory_key()
+    });
+    keys
 }
 
 /// Whether any role of the service runs Java, and so accepts options under `jvm:`.

@@ -60,7 +60,11 @@ mod tests {
 
     #[test]
     fn directories_on_same_disk_count_once() {
-        let disk = |total_mb, free_mb| DiskSpace { total_mb, free_mb };
+        let disk = |total_mb, free_mb| DiskSpace {
+            total_mb,
+            free_mb,
+            mount_point: None,
+        };
         let (a, b) = (disk(100, 7), disk(200, 5));
         assert_eq!(sum_free_bytes(&[&a, &a]), 7 << 20);
         assert_eq!(sum_free_bytes(&[&a, &b]), 12 << 20);

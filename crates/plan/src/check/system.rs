@@ -158,6 +158,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_low_disk_is_told_how_much_room_it_needs() {
+        let text = "{ cluster: c, hosts: { a: a.local }, services: { idler: {} } }";
+        let descriptor = "{ title: Idler, versions: { '1': {} }, roles: { one: { count: everywhere, run: { command: [/bin/x] } } } }";
+        let (cluster, _) = crate::tests::setup::load_with_service(text, "idler", descriptor);
+        let mut facts = HostFacts::bare("a", sdtd_model::id::CpuArchitecture::X86_64, 1024);
+        let disk = sdtd_facts::DiskSpace {
+            total_mb: 1930,
+            free_mb: 1914,
+            mount_point: None,
+        };
+        facts.disks.insert("/mnt/sd".to_owned(), disk);
+
+        let checks = disk_checks(&cluster.hosts[0], &facts, MIN_FREE_MB);
+        let help = checks[0].help.as_deref().unwrap();
+        assert!(
+            help.starts_with("free at least 2048 MiB") && !help.contains("retention"),
+            "{help}"
+        );
+    }
+
+    #[test]
     fn min_free_space_applies_to_new_and_crash_looping_units() {
         let unit = |state: &str, restarts| UnitFact {
             active: state == "active",

@@ -24,6 +24,11 @@ impl EmptyDataGuard {
         }
     }
 
+    /// Returns the marker's path inside the folder.
+    pub(crate) fn marker_name(&self) -> &str {
+        &self.marker[self.folder.len() + 1..]
+    }
+
     /// Returns the shell command that fails if the folder has lost its data.
     /// `data_list` is the host's list of folders that held data.
     #[must_use]

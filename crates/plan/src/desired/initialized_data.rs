@@ -71,31 +71,36 @@ impl InitializedData {
     pub fn lost_folders(&self, desired: &DesiredInstance, facts: &HostFacts) -> Vec<String> {
         let unit = facts.units.get(&desired.member.unit);
         let runs = unit.is_some_and(|unit| unit.active && !unit.is_crash_looping());
-        let prefix = format!("{} ", desired.member.id);
-        let known: BTreeSet<&str> = self
-            .0
-            .iter()
-            .filter_map(|l| l.strip_prefix(&prefix))
-            .collect();
 
         let mut lost = Vec::new();
         let mut new_with_data = 0;
         for guard in &desired.guards {
             let has_data = facts.markers.contains(&guard.marker);
-            if !known.contains(guard.folder.as_str()) {
+            if !self.has_folder(guard) {
                 new_with_data += usize::from(has_data);
             } else if !runs && !has_data {
                 lost.push(guard.folder.clone());
             }
         }
 
-        // If the user moved the data, there is a new folder with data for each dropped one.
-        let mut dropped = known;
-        dropped.retain(|folder| desired.guards.iter().all(|guard| guard.folder != *folder));
+        // If the data were moved, there is a new folder with data for each dropped one.
+        let dropped = self.dropped_folders(desired);
         if dropped.len() > new_with_data {
-            lost.extend(dropped.into_iter().map(str::to_owned));
+            lost.extend(dropped);
         }
         lost
+    }
+
+    /// Returns an instance's folders that held data, and that are no longer configured.
+    pub(crate) fn dropped_folders(&self, desired: &DesiredInstance) -> Vec<String> {
+        let mut folders = self.folders_of(&desired.member.id);
+        folders.retain(|folder| desired.guards.iter().all(|guard| guard.folder != *folder));
+        folders
+    }
+
+    /// Returns the instances that had data, once for each of their folders.
+    pub(crate) fn instances(&self) -> impl Iterator<Item = InstanceId> {
+        self.0.iter().filter_map(|line| instance_of_line(line))
     }
 
     /// Whether the folder of a guard is known to have had data.

@@ -93,6 +93,8 @@ pub struct DesiredFolder {
 pub struct DesiredInitStep {
     /// The step's name.
     pub name: String,
+    /// What the step does, for people.
+    pub text: String,
     /// The hook's path on the host.
     pub hook: String,
     /// The marker file that records that the step has completed.

@@ -9,7 +9,7 @@ pub(crate) mod roll_options;
 
 use std::collections::BTreeMap;
 
-use sdtd_catalog::descriptor::{MigrationUndoHook, Probe};
+use sdtd_catalog::descriptor::{MigrationStop, MigrationUndoHook, Probe};
 use sdtd_catalog::{Catalog, RenderError};
 use sdtd_facts::{Facts, FixedKey};
 use sdtd_inventory::Cluster;
@@ -180,6 +180,8 @@ pub struct SettingTransition {
     pub gate: Vec<Probe>,
     /// The hook that runs once roles that no longer exist have stopped.
     pub undo: Option<MigrationUndoHook>,
+    /// What happens while the service is stopped, if it has to be.
+    pub stop: Option<MigrationStop>,
     /// The cluster with the previous value.
     pub cluster_before: Cluster,
 }

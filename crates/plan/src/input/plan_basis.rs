@@ -26,6 +26,7 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
         stable.time = 0;
         stable.clock_offset = 0;
         stable.disks.clear();
+        stable.sizes.clear();
         stable.listening.clear();
         stable.addresses.clear();
         stable.mac_addresses.clear();

@@ -27,6 +27,8 @@ pub struct PlanOptions {
     pub security: SecurityAction,
     /// The options for rolling restarts.
     pub roll_options: RollOptions,
+    /// Whether the user has agreed that clients wait while a member restarts.
+    pub accepts_outage: bool,
 }
 
 /// How far a plan goes with a change of security.
@@ -49,6 +51,7 @@ impl PlanOptions {
     /// The options of a plan that only follows the inventory.
     pub const FOLLOW_INVENTORY: &'static Self = &Self {
         instances_to_reinitialize: BTreeSet::new(),
+        accepts_outage: false,
         accepted_losses: BTreeSet::new(),
         data_to_delete: BTreeSet::new(),
         is_rollback: false,

@@ -35,6 +35,7 @@ use crate::records::obsolete_files::unqueried_config_files;
 use crate::records::ownership::derive_missing_ledgers;
 use crate::records::removed_services::removal_facts_requests;
 use crate::state::{ClusterState, agree};
+use crate::transitions::disk_changes::dropped_folder_requests;
 use crate::transitions::host_replacement::add_recorded_replacements;
 use crate::transitions::migrations::clusters_to_ask_about;
 use crate::transitions::relocation::earlier_names;
@@ -271,24 +272,27 @@ impl<'a> Observation<'a> {
             self.cluster.security.state = record.common_state().clone();
         }
 
-        let requests = transition_requests(self.input())?;
+        let requests = transition_requests(self.input(), &self.first_requests)?;
         debug!("asking the hosts again: a setting migrates, or something has left the inventory");
         Some(HostQuery::Repeat(requests))
     }
 }
 
 /// Returns new requests if the hosts may have things that the inventory does not describe: the
-/// files of a migration's intermediate values, and files, units and DNS names that were removed.
-fn transition_requests(input: PlanInput<'_>) -> Option<FactsRequests> {
+/// files of a migration's intermediate values, and files, data folders, units and DNS names that
+/// were removed.
+fn transition_requests(input: PlanInput<'_>, first: &FactsRequests) -> Option<FactsRequests> {
     let variants = clusters_to_ask_about(input.cluster, input.catalog, input.state);
     let removed_files = unqueried_config_files(input.cluster, input.catalog, input.facts);
     let removed_services = removal_facts_requests(input);
     let names = earlier_names(input);
+    let dropped_folders = dropped_folder_requests(input, first);
     // The usual case: return before the requests are computed again.
     if variants.is_empty()
         && removed_files.is_empty()
         && removed_services.is_empty()
         && names.is_empty()
+        && dropped_folders.is_empty()
     {
         return None;
     }
@@ -302,6 +306,7 @@ fn transition_requests(input: PlanInput<'_>) -> Option<FactsRequests> {
         all.entry(host).or_default().paths.extend(paths);
     }
     merge_requests(&mut all, removed_services);
+    merge_requests(&mut all, dropped_folders);
     for request in all.values_mut() {
         request.names.extend(names.iter().cloned());
     }

@@ -101,7 +101,10 @@ pub(crate) fn push_data_folder_records(
         batches,
         ..Wave::default()
     };
-    let title = format!("remember where {} keeps its data", role.role);
+    let title = match role.spec.data {
+        Some(_) => format!("record the data folders of {}", role.role),
+        None => "record the data folders".to_owned(),
+    };
     // These operations run in sequence, since they write the same file.
     let after = [
         Dependency::Service(role.role.service.clone()),

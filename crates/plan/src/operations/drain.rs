@@ -58,9 +58,9 @@ impl<'a> InstanceDrain<'a> {
         })
     }
 
-    fn hook_step(&self, name: &str, hook: &str) -> Step {
+    fn hook_step(&self, name: &str, text: &str, hook: &str) -> Step {
         Step::Once {
-            name: name.to_owned(),
+            name: text.to_owned(),
             hook: format!("{}/{hook}", self.member.hooks),
             marker: init_marker_path(&self.state, name),
             user: self.member.user.clone(),
@@ -72,7 +72,11 @@ impl<'a> InstanceDrain<'a> {
     /// Returns the step that drains the instance before a restart; `None` without such a hook.
     #[must_use]
     pub fn drain_for_restart(&self) -> Option<Step> {
-        Some(self.hook_step(DRAIN_STEP, self.hooks.before_stop.as_ref()?))
+        Some(self.hook_step(
+            DRAIN_STEP,
+            "hand its work to the others",
+            self.hooks.before_stop.as_ref()?,
+        ))
     }
 
     /// Surrounds the step that restarts the instance with the drain before and the refill after.
@@ -88,7 +92,7 @@ impl<'a> InstanceDrain<'a> {
     #[must_use]
     pub fn drain_for_removal(&self) -> Option<Step> {
         let hook = self.hooks.before_removal.as_ref()?;
-        Some(self.hook_step(HAND_OVER_STEP, hook))
+        Some(self.hook_step(HAND_OVER_STEP, "hand everything to the others", hook))
     }
 
     /// Returns the steps that move work back to the instance, and then remove its drain markers.
@@ -96,7 +100,7 @@ impl<'a> InstanceDrain<'a> {
     pub fn refill_steps(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         if let Some(hook) = &self.hooks.after_start {
-            steps.push(self.hook_step(FILL_STEP, hook));
+            steps.push(self.hook_step(FILL_STEP, "take its work back", hook));
         }
 
         // The fill marker is removed before the drain markers, so that the refill is repeated after

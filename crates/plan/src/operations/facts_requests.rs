@@ -142,7 +142,11 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
 
     for id in context.placement.instances_on(name) {
         match context.desired_instance(id) {
-            Ok(Some(desired)) => ask_for_instance(&mut request, context.catalog, &paths, &desired),
+            Ok(Some(desired)) => {
+                ask_for_instance(&mut request, context.catalog, &paths, &desired);
+                let given = context.cluster.services[&id.service].data_on(name);
+                ask_for_inner_folders(&mut request, &paths, &desired, given);
+            }
             Ok(None) => {}
             // The plan reports the error if the instance is actually placed on this host.
             Err(error) => {
@@ -186,7 +190,6 @@ fn ask_for_instance(
         request.markers.insert(certificate.paths.key.clone());
         request.keys.insert(certificate.paths.key.clone());
     }
-    ask_for_inner_folders(request, desired);
 
     // Request the markers of all initialization steps, including those that only the first instance
     // runs: which instance is first is only known from the records.
@@ -228,27 +231,24 @@ fn ask_for_apt_packages(request: &mut FactsRequest, catalog: &Catalog, wanted: &
     }
 }
 
-/// Requests facts about `<data folder>/<unit>` too, which an instance uses if its data directory
-/// existed before sdtd.
-fn ask_for_inner_folders(request: &mut FactsRequest, desired: &DesiredInstance) {
-    for folder in &desired.data {
-        let inner = format!("{folder}/{}", desired.member.unit);
-        for guard in desired
-            .guards
-            .iter()
-            .filter(|guard| &guard.folder == folder)
-        {
-            request
-                .markers
-                .insert(guard.marker.replacen(folder, &inner, 1));
+/// Requests facts about `<folder>/<unit>` too, which an instance uses if its data folder, or the one
+/// that is `given` in the inventory, existed before sdtd.
+fn ask_for_inner_folders(
+    request: &mut FactsRequest,
+    paths: &HostPaths,
+    desired: &DesiredInstance,
+    given: &[String],
+) {
+    let markers = desired.guards.iter().map(|guard| &guard.marker);
+    let files = desired.files.iter().map(|file| &file.path);
+    for (folder, given) in desired.data.iter().zip(given) {
+        for outer in [folder.clone(), paths.on_host(given.trim_end_matches('/'))] {
+            let inner = format!("{outer}/{}", desired.member.unit);
+            let in_inner =
+                |path: &String| is_within(path, folder).then(|| path.replacen(folder, &inner, 1));
+            request.markers.extend(markers.clone().filter_map(in_inner));
+            request.paths.extend(files.clone().filter_map(in_inner));
+            request.paths.extend([outer, inner]);
         }
-        for file in desired
-            .files
-            .iter()
-            .filter(|file| is_within(&file.path, folder))
-        {
-            request.paths.insert(file.path.replacen(folder, &inner, 1));
-        }
-        request.paths.insert(inner);
     }
 }

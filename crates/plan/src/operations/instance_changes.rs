@@ -6,6 +6,8 @@ use sdtd_catalog::descriptor::Probe;
 use sdtd_model::id::InstanceId;
 use sdtd_plan_model::{Batch, Wave};
 
+use crate::transitions::lost_quorums::begins_anew;
+
 use super::OperationKind;
 use super::stage_context::RoleContext;
 
@@ -107,6 +109,13 @@ impl RoleContext<'_> {
     }
 
     fn with_reinitialization_rules(&self, wave: Wave) -> Wave {
+        if begins_anew(self.stage.input, self.role) {
+            return Wave {
+                ready: self.spec.ready.clone(),
+                within: self.spec.restart.within,
+                ..wave
+            };
+        }
         // A sole member has no peers to wait for. The user has accepted the loss of its data.
         let data = self.spec.data.as_ref().filter(|data| {
             let members = self.stage.context.placement.members_of(self.role);

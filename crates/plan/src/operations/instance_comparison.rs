@@ -112,6 +112,7 @@ impl RoleContext<'_> {
         self.push_init_steps(desired, facts, &mut found.steps);
 
         found.change = self.plan_unit_change(desired, facts, &mut found);
+        self.add_data_copy(desired, facts, &mut found);
         if is_reinitialized {
             let reason = if sets_aside {
                 "its data are moved aside, and it starts empty"
@@ -388,7 +389,7 @@ fn push_obsolete_file_removal(
 
 pub(super) fn init_step(desired: &DesiredInstance, once: &DesiredInitStep) -> Step {
     Step::Once {
-        name: once.name.clone(),
+        name: once.text.clone(),
         hook: once.hook.clone(),
         marker: once.marker.clone(),
         user: desired.member.user.clone(),

@@ -25,11 +25,13 @@ pub(crate) mod connectors;
 pub(crate) mod data_lists;
 pub(crate) mod data_moves;
 pub(crate) mod destroy;
+mod disk_changes;
 mod drain;
 mod dynamic_changes;
 pub(crate) mod dynamic_config_questions;
 pub(crate) mod facts_requests;
 pub(crate) mod firewall;
+pub(crate) mod full_stop;
 mod helper_unit;
 pub(crate) mod host_fixes;
 pub(crate) mod host_preparation;
@@ -42,7 +44,7 @@ mod member_removal;
 pub(crate) mod names;
 pub(crate) mod obsolete_roles;
 pub(crate) mod package_installation;
-pub(crate) mod relocation;
+mod relocation;
 pub(crate) mod replaced_hosts;
 mod restart_gates;
 pub(crate) mod role_changes;
@@ -126,6 +128,8 @@ pub(crate) enum OperationKind {
     MoveDataToMembers,
     /// Restart instances one after another.
     RestartRolling,
+    /// Delete the folders from which data have moved to another disk.
+    RemoveOldFolders,
     /// Move data away from leaving members.
     MoveDataFromMembers,
     /// Run the initialization steps that need all members.

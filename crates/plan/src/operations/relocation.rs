@@ -1,57 +1,22 @@
-//! The stops and hooks for a cluster that has moved to another network
-//! (`transitions/relocation.rs`).
+//! The hooks for a cluster that has moved to another network (`transitions/relocation.rs`).
 
 use sdtd_catalog::hook_environment;
-use sdtd_facts::Facts;
-use sdtd_plan_model::{Batch, ClusterView, InstanceView, Step, UnitChange, Wave};
+use sdtd_plan_model::{Batch, InstanceView, Step};
 
 use crate::desired::init_marker_path;
 use crate::hosts::paths::HostPaths;
-use crate::input::PlanInput;
-use crate::records::predicted_facts::facts_after_waves;
 
-use super::FoundOperations;
+use super::full_stop::insert_before_start;
 use super::host_preparation::with_temporary_hook;
-use super::schedule::schedule;
 use super::stage_context::RoleContext;
-use super::start_stop::{InstanceSelection, push_stops};
 
 /// The timeout, in seconds, of the hook that corrects the addresses in an instance's data.
 const READDRESS_TIMEOUT: u64 = 600;
 
-/// Returns the waves that stop all instances, and the facts after them.
-pub(crate) fn stop_waves(input: PlanInput<'_>, view: &ClusterView) -> (Vec<Wave>, Facts) {
-    let mut found = FoundOperations::default();
-    push_stops(input, view, &InstanceSelection::default(), &mut found);
-    let waves = schedule(found.operations, input.facts);
-
-    let mut facts = facts_after_waves(input.facts, &waves, &[]);
-    // Otherwise the ports of the stopped instances would seem to be taken by other programs.
-    for host in facts.values_mut() {
-        if let Some(record) = &host.record {
-            host.listening
-                .retain(|listener| !record.ports().contains(&listener.port));
-        }
-    }
-    (waves, facts)
-}
-
 impl RoleContext<'_> {
     /// Adds the role's `readdress_hook` to a batch that starts an instance, after its files.
     pub(super) fn add_readdressing(&self, member: &InstanceView, batch: &mut Batch) {
-        let is_start = |step: &Step| {
-            matches!(
-                step,
-                Step::Unit {
-                    to: UnitChange::Start,
-                    ..
-                }
-            )
-        };
-        let start = batch.steps.iter().position(is_start);
-        if let (Some(start), Some(steps)) = (start, self.readdress_steps(member)) {
-            batch.steps.splice(start..start, steps);
-        }
+        insert_before_start(batch, self.readdress_steps(member).unwrap_or_default());
     }
 
     /// Returns the steps that run the `readdress_hook`. The hook is installed only temporarily,

@@ -12,7 +12,7 @@
 
 use sdtd_catalog::RoleSpec;
 use sdtd_catalog::descriptor::Probe;
-use sdtd_plan_model::{ResourceChange, RoleRef, Wave};
+use sdtd_plan_model::{ClusterView, ResourceChange, RoleRef, Wave};
 
 use crate::input::roll_options::RollOptions;
 
@@ -66,6 +66,36 @@ impl<'a> RestartGates<'a> {
             ..self.until_ready(self.behind_gate(wave))
         };
         self.with_action_after_restart(wave)
+    }
+
+    /// Like [`Self::rolling_restart`], but does not wait for members whose hosts are off. Beside such
+    /// a member, the gate only asks that clients can go on, and nothing if the user accepts an outage.
+    pub(super) fn rolling_restart_of_reachable(
+        mut self,
+        wave: Wave,
+        view: &ClusterView,
+        accepts_outage: bool,
+    ) -> Wave {
+        let members = || view.members_of_role(self.role);
+        if members().all(|member| view.is_host_reachable(member)) {
+            return self.rolling_restart(wave);
+        }
+
+        let reachable = members().filter(|member| view.is_host_reachable(member));
+        let members = Some(reachable.map(|member| member.id.clone()).collect());
+        self.width = 1;
+        self.allows_unhealthy_first = false;
+        if accepts_outage {
+            self.before.clear();
+        } else if let Some(probes) = self.spec.lifecycle.before_if_writable() {
+            self.before = probes.to_vec();
+        }
+        // The driver's action would wait for all members too.
+        Wave {
+            members,
+            resources: Vec::new(),
+            ..self.rolling_restart(wave)
+        }
     }
 
     /// Makes each batch of a wave wait until its member may go down.

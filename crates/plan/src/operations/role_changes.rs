@@ -56,6 +56,7 @@ pub(crate) fn push_role_changes(
         });
     }
 
+    role.push_old_folder_removal(found);
     role.push_missing_votes(found);
     role.push_leadership_move(found);
     role.push_data_moves(found);
@@ -117,6 +118,7 @@ impl RoleChanges {
                 if role.stage.is_relocated {
                     role.add_readdressing(&desired.member, &mut batch);
                 }
+                role.add_migration_hook(&desired.member, &mut batch);
                 changes.batches.push((change, batch));
             }
         }

@@ -10,6 +10,7 @@ use crate::input::{PackageTrees, PlanInput};
 use crate::placement::scaling_stages::ScalingStage;
 use crate::records::obsolete_files::ObsoleteFiles;
 use crate::render::context::RenderContext;
+use crate::transitions::disk_changes::FolderChange;
 
 use super::{Dependency, Operation, OperationKind};
 
@@ -29,6 +30,8 @@ pub struct StageContext<'a> {
     pub leaving: &'a [DesiredInstance],
     /// The configuration files that the stage removes.
     pub obsolete_files: &'a ObsoleteFiles<'a>,
+    /// The data folders that the inventory has replaced by others.
+    pub(crate) folder_changes: &'a [FolderChange],
     /// The package that each host runs each service from.
     pub trees: &'a PackageTrees,
     /// Whether the cluster has moved to another network, and all its instances are stopped.

@@ -4,6 +4,7 @@
 //! 2. Roles stop in the reverse order, all members of a role concurrently and without gates.
 //! 3. A restart first starts the stopped instances, since gates require the other members to be
 //!    healthy. Then it restarts the instances that were running, behind the same gates as a deploy.
+//!    Unlike a deploy, it also does so beside a member whose host is off.
 
 use tracing::debug;
 
@@ -102,25 +103,6 @@ fn describe_loss(
     };
     let problem = Problem::new(ErrorCode::ServiceInterrupted, cause);
     Some(problem.with_help("`sdtd start` brings it back"))
-}
-
-/// Refuses to restart a member while the host of another one is off: its gate would never open.
-#[must_use]
-pub fn restart_refusals(plan: &Plan) -> Vec<Problem> {
-    let restarts = plan.waves.iter().filter(|wave| wave.width.is_some());
-    let refusals = restarts.filter_map(|wave| {
-        let role = wave.role.as_ref()?;
-        let mut members = plan.view.members_of_role(role);
-        let host = &members.find(|m| !plan.view.is_host_reachable(m))?.id.host;
-        let cause = format!(
-            "a member of {role} restarts only while all others run, and {host} does not answer"
-        );
-        let help = format!(
-            "switch {host} on, or replace it. To restart all the same, run `sdtd stop --only …` and `sdtd start --only …`"
-        );
-        Some(Problem::new(ErrorCode::GateClosed, cause).with_help(help))
-    });
-    refusals.collect()
 }
 
 /// Plans to start the selected instances that do not run.
@@ -228,7 +210,7 @@ fn push_restarts(
 
         let wave = role_wave(format!("restart {}", role.role), &role.role, batches);
         let gates = RestartGates::new(&role.role, spec, &input.options.roll_options);
-        let wave = gates.rolling_restart(wave);
+        let wave = gates.rolling_restart_of_reachable(wave, view, input.options.accepts_outage);
         found.push(operation_in_turn(
             OperationKind::RestartOnRequest,
             position,

@@ -181,8 +181,7 @@ impl HeapInput<'_> {
             });
         };
 
-        let host_heap = service.hosts.get(&id.host).and_then(|own| own.heap_mb);
-        if let Some(given) = host_heap.or(service.heap_mb).filter(|_| !rule.fixed_rule) {
+        if let Some((given, _)) = service.given_heap(&id.host, &id.role, rule) {
             return Some(HeapDemand {
                 usual: given,
                 minimum: given,
@@ -196,6 +195,11 @@ impl HeapInput<'_> {
         } else {
             rule.max
         };
+        // No role's heap is larger than the `heap:` of its service, unless it needs that.
+        let host_heap = service.hosts.get(&id.host).and_then(|own| own.heap_mb);
+        let max = host_heap
+            .or(service.heap_mb)
+            .map_or(max, |limit| limit.clamp(rule.min, max));
         let usual = (self.host_memory_mb(&id.host) * rule.percent / 100).clamp(rule.min, max);
         Some(HeapDemand {
             usual,

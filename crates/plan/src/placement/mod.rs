@@ -185,13 +185,18 @@ impl InstancePlacer<'_> {
             RolePlacement::Hosts(hosts) => slots_on_hosts(hosts, max_per_host),
             RolePlacement::Count(n) => {
                 let avoided = self.hosts_to_avoid(&role_ref.service, &role_ref.role);
-                self.choose_slots(&existing, usize::from(*n), max_per_host, &avoided)
+                let first = self
+                    .slot_beside_sole_instance(role_ref, role)
+                    .filter(|_| existing.is_empty());
+                let taken = first.map_or_else(|| existing.clone(), |slot| vec![slot]);
+                self.choose_slots(&taken, usize::from(*n), max_per_host, &avoided)
             }
         };
 
         // A role whose members can't change keeps its recorded members.
-        let is_resized = self.check_resize(role_ref, role, &existing, &wanted);
-        let slots = if is_resized || existing.is_empty() {
+        let grows = self.grows_by_migration(role_ref, role, &existing, &wanted);
+        let is_resized = !grows && self.check_resize(role_ref, role, &existing, &wanted);
+        let slots = if grows || is_resized || existing.is_empty() {
             &wanted
         } else {
             &existing
@@ -225,6 +230,51 @@ impl InstancePlacer<'_> {
             }
         }
         self.done.instances.extend(placed);
+    }
+
+    /// Returns the slot that a role's `first_beside` asks for.
+    fn slot_beside_sole_instance(
+        &self,
+        role_ref: &RoleRef,
+        role: &RoleSpec,
+    ) -> Option<InstanceSlot> {
+        let CountRule::Key {
+            first_beside: Some(other),
+            ..
+        } = &role.count
+        else {
+            return None;
+        };
+        let is_needed = self.cluster.services[&role_ref.service]
+            .needs
+            .contains(other);
+        let mut instances = self
+            .done
+            .instances
+            .iter()
+            .filter(|(id, _)| id.service == *other);
+        let (first, _) = instances.next()?;
+        (is_needed && instances.next().is_none()).then(|| (first.host.clone(), 1))
+    }
+
+    /// Whether a role only gets members, in a migration that its number of members has caused.
+    fn grows_by_migration(
+        &self,
+        role_ref: &RoleRef,
+        role: &RoleSpec,
+        existing: &[InstanceSlot],
+        wanted: &[InstanceSlot],
+    ) -> bool {
+        let folder = self.catalog.service_folder(&role_ref.service);
+        let mut settings = folder
+            .into_iter()
+            .flat_map(|folder| &folder.descriptor.settings);
+        let migrates = settings.any(|(_, setting)| {
+            !setting.migrations.is_empty()
+                && setting.true_if_several.is_some()
+                && setting.true_if_several.as_deref() == role.count.inventory_key()
+        });
+        migrates && matches!(existing, [single] if wanted.contains(single))
     }
 
     /// Returns the slots of a role's recorded instances, the lowest number first.
@@ -451,8 +501,10 @@ impl InstancePlacer<'_> {
             describe_slots(wanted)
         );
         let help = format!(
-            "write {} into the inventory again",
-            describe_slots(existing)
+            "write `{}: [{}]` under `{}`; `sdtd replace OLD --with NEW` takes a member to another host",
+            role.count.inventory_key().unwrap_or("on"),
+            describe_slots(existing),
+            role_ref.service
         );
         let problem = Problem::new(ErrorCode::MembersNotChangeable, cause).about(&role_ref.service);
         self.done.refused.push(problem.with_help(help));

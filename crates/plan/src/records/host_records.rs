@@ -10,10 +10,10 @@ use sdtd_facts::{
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::HostName;
+use sdtd_model::id::{HostName, InstanceId};
 
 use crate::desired::DesiredInstance;
-use crate::hosts::paths::HostPaths;
+use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::PlanInput;
 use crate::placement::Placement;
 use crate::render::context::RenderContext;
@@ -54,8 +54,12 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
         fixed.remove(&transition.key);
     }
 
-    // An instance that never had data may get another first data folder.
-    fixed.retain(|key, _| !matches!(key, FixedKey::FirstFolder(id) if !input.state.data_folders.has_instance(id)));
+    fixed.retain(|key, new| match key {
+        FixedKey::FirstFolder(id) => {
+            !may_become_first_folder(input, id, new, record.fixed.get(key))
+        }
+        _ => true,
+    });
 
     for (key, new) in &fixed {
         let Some(old) = record.fixed.get(key).filter(|old| *old != new) else {
@@ -68,6 +72,21 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
         refused.extend(problem.map(|problem| (key.to_string(), problem)));
     }
     refused.into_values().collect()
+}
+
+/// Whether an instance never had data, or `new` is a new folder that takes the place of `old`, so
+/// that the data move there.
+fn may_become_first_folder(
+    input: PlanInput<'_>,
+    id: &InstanceId,
+    new: &str,
+    old: Option<&String>,
+) -> bool {
+    let with_data = input.state.data_folders.folders_of(id);
+    let paths = HostPaths::new(input.cluster, &input.cluster.hosts[&id.host]);
+    let mut named = input.cluster.services[&id.service].data_on(&id.host).iter();
+    let is_old_named = named.any(|path| Some(&paths.on_host(path.trim_end_matches('/'))) == old);
+    with_data.is_empty() || !is_old_named && !with_data.iter().any(|folder| is_within(folder, new))
 }
 
 fn fixed_value_refusal(key: &FixedKey, old: &str, new: &str) -> Problem {

@@ -12,6 +12,7 @@ use crate::hosts::paths::HostPaths;
 use crate::render::context::RenderContext;
 use crate::state::files::StateFile;
 use crate::state::moves;
+use crate::transitions::disk_changes::FolderChange;
 
 /// Refuses to start instances that lost their data, unless they are to be reinitialized. Also
 /// refuses to reinitialize an instance that holds the only copy of its data.
@@ -32,7 +33,10 @@ pub(crate) fn empty_start_refusals(
         if context.facts[&id.host].record.is_none() {
             on_wiped_hosts.entry(&id.host).or_default().push(id);
         } else {
-            problems.push(lost_data_problem(context, id, folders));
+            let instance = desired.iter().find(|instance| instance.member.id == **id);
+            let unnamed =
+                instance.and_then(|instance| unnamed_data_problem(context, instance, folders));
+            problems.push(unnamed.unwrap_or_else(|| lost_data_problem(context, id, folders)));
         }
     }
     for (host, instances) in on_wiped_hosts {
@@ -116,6 +120,26 @@ fn wiped_host_problem<'a>(
     }
 }
 
+/// Returns `None` unless these folders still have their data.
+fn unnamed_data_problem(
+    context: &RenderContext<'_>,
+    desired: &DesiredInstance,
+    folders: &[String],
+) -> Option<Problem> {
+    let id = &desired.member.id;
+    let marker = desired.guards.first()?.marker_name();
+    let has_data = |folder| {
+        context.facts[&id.host]
+            .markers
+            .contains(&format!("{folder}/{marker}"))
+    };
+    folders.iter().all(has_data).then(|| {
+        let cause = format!("{id} has data in {}, which `data:` no longer names", folders.join(", "));
+        let help = "name that again. A deploy moves the data of one folder at a time, to a new folder in its place";
+        Problem::new(ErrorCode::DataMissing, cause).about(&id.service).with_help(help)
+    })
+}
+
 fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[String]) -> Problem {
     let role_spec = context.catalog.role_spec(&id.service, &id.role);
     let condition = match role_spec.and_then(|role| role.data.as_ref()) {
@@ -127,8 +151,7 @@ fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[St
     };
 
     let cause = format!(
-        "{id} had data in {}, and they are missing now, or the inventory names other folders; it \
-         is not started without them",
+        "{id} had data in {}, and they are missing now; it is not started without them",
         folders.join(", ")
     );
     let help = format!(
@@ -152,7 +175,10 @@ pub(crate) fn instances_with_lost_data<'a>(
             continue;
         };
 
-        let folders = initialized_data.lost_folders(instance, facts);
+        let mut folders = initialized_data.lost_folders(instance, facts);
+        if let Some(change) = FolderChange::find(instance, initialized_data, facts) {
+            folders.retain(|folder| *folder != change.from);
+        }
         if !folders.is_empty() {
             lost.insert(&instance.member.id, folders);
         }

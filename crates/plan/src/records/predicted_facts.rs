@@ -174,6 +174,12 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
         Step::Once { marker, .. } => _ = host.markers.insert(marker.clone()),
         Step::Remove { path, .. } => remove_path(host, path),
         Step::SetAside { path } => empty_folder(host, path),
+        Step::MoveData {
+            from, to, marker, ..
+        } => {
+            host.markers.remove(&format!("{from}/{marker}"));
+            host.markers.insert(format!("{to}/{marker}"));
+        }
         // This step only checks that the directory is empty, and changes nothing.
         Step::RequireEmpty { .. } => {}
         Step::RemoveEmpty { path } => _ = host.dirs.remove(path),

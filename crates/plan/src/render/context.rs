@@ -228,36 +228,34 @@ impl<'a> RenderContext<'a> {
             return Vec::new();
         };
 
-        let host_folders = service_context
-            .service
-            .hosts
-            .get(&id.host)
-            .map(|o| &o.data)
-            .filter(|d| !d.is_empty());
-        let given = host_folders.unwrap_or(&service_context.service.data);
+        let given = service_context.service.data_on(&id.host);
         if given.is_empty() {
             let folder = paths.data_folder(service_context.host_folder_name());
-            vec![format!("{folder}/{}{}", id.role, id.name_suffix())]
-        } else {
-            let folders = data.instance_folders(given, &id.name_suffix());
-            let folder_on_host = |path: &String| self.data_folder(id, paths, paths.on_host(path));
-            folders.iter().map(folder_on_host).collect()
+            return vec![format!("{folder}/{}{}", id.role, id.name_suffix())];
         }
+        let folders = data.instance_folders(given, &id.name_suffix());
+        let on_host = |path: &str| paths.on_host(path.trim_end_matches('/'));
+        (folders.iter().zip(given))
+            .map(|(own, given)| self.data_folder(id, paths, on_host(own), &on_host(given)))
+            .collect()
     }
 
-    /// Returns the given data directory, or `<given>/<unit>` if the given directory existed before
-    /// sdtd, as the mount point of a disk does.
-    fn data_folder(&self, id: &InstanceId, paths: &HostPaths, given: String) -> String {
-        let inner = format!("{given}/{}", paths.unit_name(id));
-        let Some(facts) = self.facts.get(&id.host) else {
-            return given;
+    /// Returns the instance's `own` folder, which is `given` with a suffix or without. If either
+    /// existed before sdtd, as the mount point of a disk does, returns a folder in that one.
+    fn data_folder(&self, id: &InstanceId, paths: &HostPaths, own: String, given: &str) -> String {
+        let Some(facts) = self
+            .facts
+            .get(&id.host)
+            .filter(|facts| !facts.owns_path(&own))
+        else {
+            return own;
         };
-        let is_foreign = !facts.owns_path(&given);
-        if is_foreign && (facts.has_path(&given) || facts.owns_path(&inner)) {
-            inner
-        } else {
-            given
-        }
+        let inner = [own.as_str(), given].into_iter().find_map(|outer| {
+            let inner = format!("{outer}/{}", paths.unit_name(id));
+            (!facts.owns_path(outer) && (facts.has_path(outer) || facts.owns_path(&inner)))
+                .then_some(inner)
+        });
+        inner.unwrap_or(own)
     }
 
     /// Returns the listed hosts that responded, in the inventory's order, with their paths and

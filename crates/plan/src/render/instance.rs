@@ -390,6 +390,7 @@ impl RenderContext<'_> {
             .filter(|step| step.when.holds_with(settings))
             .map(|step| DesiredInitStep {
                 name: step.name.clone(),
+                text: (step.text.clone()).unwrap_or_else(|| format!("{} (once)", step.name)),
                 hook: format!("{}/{}", member.hooks, step.hook),
                 marker: init_marker_path(state, &step.name),
                 within: step.within,

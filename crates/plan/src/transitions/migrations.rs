@@ -5,6 +5,7 @@
 //! 3. A plan stops at the last value from which there is a way back, unless the user finalizes it.
 //! 4. Several settings are migrated one after another: until its turn comes, each keeps its
 //!    recorded value.
+//! 5. A migration with `stop` has one phase and no way back (`operations/full_stop.rs`).
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -70,8 +71,12 @@ fn migratable_settings<'a>(
 
 /// Returns the value of a setting in the inventory; empty if it has none.
 fn desired_value<'a>(service: &'a Service, setting: &str) -> &'a str {
-    let value = service.settings.get(setting).and_then(Json::as_str);
-    value.unwrap_or_default()
+    match service.settings.get(setting) {
+        Some(Json::String(text)) => text,
+        Some(Json::Bool(true)) => "true",
+        Some(Json::Bool(false)) => "false",
+        _ => "",
+    }
 }
 
 /// Returns the settings whose migration has to start, continue or be finalized.
@@ -212,6 +217,7 @@ pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> 
                     Vec::new()
                 },
                 undo: migration.undo.clone(),
+                stop: migration.stop.clone(),
                 cluster_before: cluster_with_value(&now, catalog, state, migrating, &from),
                 from,
             });
@@ -269,9 +275,8 @@ fn cluster_with_value(
     let Some(wanted) = cluster.services.get_mut(name) else {
         return cluster;
     };
-    wanted
-        .settings
-        .insert(migrating.setting.to_owned(), Json::from(value));
+    let value = setting_from_text(&descriptor.settings[migrating.setting], value);
+    wanted.settings.insert(migrating.setting.to_owned(), value);
 
     // Fixed settings that only apply with this value are no longer in the inventory.
     for (other, setting) in &descriptor.settings {
@@ -384,8 +389,9 @@ pub(crate) fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
             let Some((at, from)) = recorded_migration_state(input.state, &key) else {
                 continue;
             };
-            let is_complete =
-                at == migration.to || (at == migration.last_reversible_value() && from.is_none());
+            let is_complete = migration.stop.is_some()
+                || at == migration.to
+                || (at == migration.last_reversible_value() && from.is_none());
             if !is_complete {
                 let cause = format!("`{key}` is `{at}`: there is nothing to finalize yet");
                 let help = format!(
@@ -418,7 +424,16 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
         &migration.to
     };
     let SettingInMigration { setting, at, .. } = migrating;
-    let what = format!("{name} can't change from `{setting}: {at}` to `{end}`");
+    let (what, back) = match migration.stop {
+        Some(_) => (
+            format!("{name} can't get its {}", migration.name),
+            "the earlier value".to_owned(),
+        ),
+        None => (
+            format!("{name} can't change from `{setting}: {at}` to `{end}`"),
+            format!("`{setting}: {}`", migration.from),
+        ),
+    };
     let mut add_refusal = |why: String, help: String| {
         all.push(
             Problem::new(ErrorCode::MigrationRefused, format!("{what}: {why}"))
@@ -427,7 +442,6 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
         )
     };
 
-    let back = format!("`{}: {}`", migrating.setting, migration.from);
     let version = &migrating.service.version;
     if !migration.supports_version(version) {
         let known = migration.versions.join(" or ");
@@ -534,6 +548,7 @@ pub(crate) fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let all = settings_of_plan(input);
     let pending = all
         .iter()
+        .filter(|migrating| migrating.migration.stop.is_none())
         .filter(|migrating| migrating.goal == migrating.migration.last_reversible_value());
     pending
         .map(|migrating| {
@@ -631,6 +646,14 @@ fn interrupted_migration_note(
 ) -> Problem {
     let key = FixedKey::setting(&service.name, setting);
     let name = &migration.name;
+    if migration.stop.is_some() {
+        let cause = format!(
+            "{} has not got its {name} yet: a deploy was interrupted",
+            service.name
+        );
+        return Problem::new(ErrorCode::MigrationUnfinished, cause)
+            .with_help("run `sdtd deploy` again");
+    }
     let help = if desired_value(service, setting) == migration.from {
         format!("`sdtd migrate {name} --undo` continues, `sdtd migrate {name}` migrates again")
     } else {
@@ -689,7 +712,15 @@ pub(crate) fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
                 migrating.migration,
             ));
         }
-        if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {
+        if let Some(stop) = &migrating.migration.stop {
+            let name = &migrating.service.name;
+            let cause = format!(
+                "{name} and all that need it stop until it has its {}, which can't be undone",
+                migrating.migration.name
+            );
+            warnings
+                .push(Problem::new(ErrorCode::ServiceInterrupted, cause).with_help(&stop.warning));
+        } else if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {
             let cause = format!(
                 "`{key}` becomes `{}` permanently: it can't return to `{}` afterwards",
                 migrating.goal, migrating.migration.from

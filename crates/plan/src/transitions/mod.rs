@@ -12,10 +12,12 @@
 
 pub(crate) mod addresses;
 pub(crate) mod default_standbys;
+pub(crate) mod disk_changes;
 pub(crate) mod finalization;
 pub(crate) mod generated_values;
 pub(crate) mod host_replacement;
 pub(crate) mod kept_versions;
+pub(crate) mod lost_quorums;
 pub(crate) mod migrations;
 pub(crate) mod newer_version;
 pub(crate) mod packages_in_use;

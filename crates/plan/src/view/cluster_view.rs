@@ -8,6 +8,7 @@ use minijinja::value::{Serde, Value};
 use tracing::debug;
 
 use sdtd_catalog::RoleSpec;
+use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::descriptor::RestartPolicy;
 use sdtd_inventory::Service;
 use sdtd_model::id::RoleName;
@@ -123,7 +124,8 @@ fn role_view(
         },
         quorum: role_spec.lifecycle.quorum_state().cloned(),
         needs_majority: role_spec.lifecycle.static_quorum.is_some()
-            || role_spec.lifecycle.dynamic_quorum.is_some(),
+            || role_spec.lifecycle.dynamic_quorum.is_some()
+            || matches!(role_spec.count, CountRule::Key { odd: true, .. }),
         status: role_spec.status.clone(),
         verify: role_spec.verify.clone(),
         verify_outside: role_spec

@@ -6,6 +6,7 @@
 //! - People get `plan_text.rs` with `plan_overview.rs`, `client_addresses.rs` and `diagram.rs`.
 //! - Users' own commands get `shell_script.rs`, `tunnels.rs` and `program_variables.rs`.
 
+mod changed_settings;
 pub(crate) mod client_addresses;
 pub(crate) mod cluster_description;
 pub(crate) mod cluster_view;

@@ -1,7 +1,7 @@
-//! The overview at the top of a plan's text: what the operator needs in order to approve the plan.
+//! The overview in a plan's text: what the operator needs in order to approve the plan.
 //!
 //! It says, in this order, which instances are added, started, restarted, stopped or removed, which
-//! data are deleted or moved, which packages are copied, and how much memory the instances take.
+//! settings change, which data are deleted or moved, which packages are copied, and how much memory the instances take.
 //! It is derived from the plan's steps, so it is true for every command that makes a plan.
 
 use std::fmt::Write as _;
@@ -18,6 +18,8 @@ use sdtd_plan_model::{
 
 use crate::hosts::helper_unit::HelperKind;
 use crate::hosts::paths::is_within;
+
+use super::changed_settings::{change_lines, program_line};
 
 /// The width of the labels, such as `Restart`, with the gap after them.
 const LABEL_WIDTH: usize = 9;
@@ -44,8 +46,11 @@ pub(crate) fn overview_text(plan: &Plan) -> String {
         write_section(&mut out, "Restart", &["nothing".to_owned()]);
     }
 
+    write_section(&mut out, "Change", &change_lines(plan));
+    write_section(&mut out, "Update", program_line(plan).as_slice());
     write_section(&mut out, "Delete", &deletion_lines(plan));
-    write_section(&mut out, "Move", move_line(plan).as_slice());
+    let moves = folder_move_lines(plan).into_iter().chain(move_line(plan));
+    write_section(&mut out, "Move", &Vec::from_iter(moves));
     write_section(&mut out, "Install", &package_lines(plan));
     if !changes.is_empty() {
         out.push_str(&memory_text(plan));
@@ -184,10 +189,27 @@ fn instance_changes(plan: &Plan) -> Vec<InstanceChange<'_>> {
         });
     }
 
-    // Omit the stop of an instance that is also removed: the removal implies it.
+    // An instance that is stopped and then started restarts.
+    let stops = changes
+        .iter()
+        .filter(|change| change.action == InstanceAction::Stop);
+    let stopped: IndexSet<(&HostName, &str)> =
+        stops.map(|change| (change.host, change.unit)).collect();
+    for change in &mut changes {
+        if change.action == InstanceAction::Start && stopped.contains(&(change.host, change.unit)) {
+            change.action = InstanceAction::Restart;
+        }
+    }
+
+    // A removal and a restart imply the stop.
     let removed: IndexSet<(&HostName, &str)> = changes
         .iter()
-        .filter(|change| change.action == InstanceAction::Remove)
+        .filter(|change| {
+            matches!(
+                change.action,
+                InstanceAction::Remove | InstanceAction::Restart
+            )
+        })
         .map(|change| (change.host, change.unit))
         .collect();
     changes.retain(|change| {
@@ -296,6 +318,31 @@ fn external_loss(plan: &Plan, host: &HostName, hook: &str, paths: &str) -> Strin
     }
 }
 
+fn folder_move_lines(plan: &Plan) -> Vec<String> {
+    let mut hosts_by_move = HostsBy::default();
+    let mut bytes_by_move: IndexMap<String, u64> = IndexMap::new();
+    for (_, host, step) in steps_of(plan) {
+        if let Step::MoveData {
+            from, to, bytes, ..
+        } = step
+        {
+            let text = without_root(plan, host, &format!("the data in {from} to {to}"));
+            let sum = bytes_by_move.entry(text.clone()).or_default();
+            *sum = sum.saturating_add(bytes.unwrap_or_default());
+            hosts_by_move.insert(text, host);
+        }
+    }
+    let moves = hosts_by_move.into_lists();
+    moves
+        .map(|(text, hosts)| {
+            format!(
+                "{text} on {hosts} ({})",
+                format_rough_bytes(bytes_by_move[&text])
+            )
+        })
+        .collect()
+}
+
 fn move_line(plan: &Plan) -> Option<String> {
     let mut partitions = IndexSet::new();
     let mut bytes = 0;
@@ -328,7 +375,10 @@ fn package_lines(plan: &Plan) -> Vec<String> {
                 ..
             } => {
                 let packages = by_host.entry(host).or_default();
-                packages.names.push(format!("{name} {version}"));
+                packages.names.push(match plan.package_titles.get(name) {
+                    Some(title) => format!("{title} ({name} {version})"),
+                    None => format!("{name} {version}"),
+                });
                 packages.bytes += size;
                 packages.unfetched += usize::from(sha256.is_empty());
             }

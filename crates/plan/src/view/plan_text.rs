@@ -1,7 +1,7 @@
-//! Formats plans as human-readable text: an overview, then the changes with their reasons.
+//! Formats plans as human-readable text: an overview, and the changes with their reasons.
 //!
-//! Routine steps are hidden unless the user asks for more detail: directories, new files and sdtd's
-//! own records. Changed lines and removals are always shown. Secrets are masked.
+//! Routine steps are hidden unless the user asks for more detail: directories, new files, and sdtd's
+//! own records and programs. Changed settings and removals are always shown. Secrets are masked.
 //!
 //! Paths, reasons and names may come from hosts. [`push_line`] keeps them from forging a line.
 
@@ -21,6 +21,7 @@ use crate::hosts::paths::SECRETS_SUFFIX;
 
 pub use crate::view::plan_overview::memory_text;
 
+use super::changed_settings::{is_own_program, is_unit_file, program_line};
 use super::plan_overview::{
     describe_width, instance_of_unit, overview_text, push_line, without_root,
 };
@@ -55,25 +56,22 @@ pub fn plan_text(plan: &Plan, detail: PlanDetail) -> String {
 #[must_use]
 pub fn changes_text(plan: &Plan, detail: PlanDetail) -> String {
     let overview = overview_text(plan);
-    let mut out = overview.clone();
-
     let mut detail = detail;
     let mut waves = waves_text(plan, detail);
     for more in [PlanDetail::Steps, PlanDetail::Records] {
-        if waves.is_empty() && detail < more {
+        if waves.is_empty() && detail < more && program_line(plan).is_none() {
             detail = more;
             waves = waves_text(plan, detail);
         }
     }
-    out.push_str(&waves);
 
-    // Repeat the overview if it has scrolled off, so that it is visible at the confirmation prompt.
-    if detail == PlanDetail::Usual
-        && waves.lines().count() > LINES_ON_A_SCREEN
-        && !overview.is_empty()
-    {
-        let _ = write!(out, "In short:\n{overview}");
-    }
+    // The overview must be on the screen at the confirmation prompt.
+    let is_long = detail == PlanDetail::Usual && waves.lines().count() > LINES_ON_A_SCREEN;
+    let mut out = if is_long {
+        waves + &overview
+    } else {
+        overview + &waves
+    };
 
     for warning in plan.warnings.iter().filter(|_| !plan.is_empty()) {
         out.push_str(&warning_text(warning));
@@ -182,7 +180,8 @@ fn batch_text(plan: &Plan, batch: &Batch, detail: PlanDetail) -> String {
     let mut out = String::new();
     // A new instance needs no reason to start.
     let is_obvious = detail == PlanDetail::Usual && sets_up_new_instance(plan, batch);
-    if !batch.because.is_empty() && !is_obvious {
+    let is_hidden = !batch.steps.is_empty() && shown_steps(plan, batch, detail).next().is_none();
+    if !batch.because.is_empty() && !is_obvious && !is_hidden {
         push_line(&mut out, &format!("because: {}", batch.because.join(", ")));
     }
     for step in shown_steps(plan, batch, detail) {
@@ -219,6 +218,7 @@ fn min_detail(plan: &Plan, batch: &Batch, step: &Step) -> PlanDetail {
         Step::File {
             is_internal: true, ..
         } => PlanDetail::Records,
+        Step::File { path, .. } if is_own_program(path) => PlanDetail::Steps,
         // An existing foreign directory gets a new owner, which the user should see.
         Step::Dir {
             claim: FolderClaim::Borrowed,
@@ -260,6 +260,15 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
             before: Some(_),
             ..
         } if path.ends_with(SECRETS_SUFFIX) => push_line(out, &format!("~ {step}")),
+        Step::File {
+            path,
+            before: Some(_),
+            ..
+        } if detail < PlanDetail::Full && is_own_program(path)
+            || detail == PlanDetail::Usual && is_unit_file(path) =>
+        {
+            push_line(out, &format!("~ {step}"))
+        }
         // Of sdtd's internal files, only the record's diff is useful to users.
         Step::File {
             path,
@@ -324,7 +333,7 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
         | Step::Certificate { .. } => {
             push_line(out, &format!("+ {step}"));
         }
-        Step::Once { .. } | Step::Unit { .. } | Step::SetAside { .. } => {
+        Step::Once { .. } | Step::Unit { .. } | Step::SetAside { .. } | Step::MoveData { .. } => {
             push_line(out, &format!("> {step}"));
         }
     }

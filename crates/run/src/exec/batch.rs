@@ -43,6 +43,7 @@ impl Executor {
             wave: wave.title.clone(),
             host: host.clone(),
             steps: batch.steps.len(),
+            next: batch.steps.first().map(Step::to_string),
         });
 
         let mut reporter = StepReporter::new(self, wave, batch);
@@ -274,6 +275,11 @@ impl<'a> StepReporter<'a> {
             wave: self.wave.title.clone(),
             host: batch.host.clone(),
             step: step.to_string(),
+            next: batch
+                .steps
+                .get(number)
+                .filter(|_| !outcome.is_failed())
+                .map(Step::to_string),
             outcome,
             took_ms: u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX),
         });

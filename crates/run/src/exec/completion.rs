@@ -699,6 +699,7 @@ mod tests {
             basis: String::new(),
             memory: Vec::new(),
             new_instances: std::collections::BTreeSet::new(),
+            package_titles: Default::default(),
             deleted_bytes: std::collections::BTreeMap::new(),
             view: view.clone(),
             waves: waves.into(),

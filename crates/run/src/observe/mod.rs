@@ -113,8 +113,8 @@ pub async fn observe_majority(session: &Session) -> Result<Observed, RunError> {
 pub fn dead_host_advice(rule: &str, missing: &[(HostName, HostError)]) -> Option<Problem> {
     let (host, _) = missing.iter().find(|(_, error)| error.is_out_of_reach())?;
     let help = format!(
-        "if {host} is dead, give it a new disk and run `sdtd replace {host}`, or add a host to the \
-         inventory and run `sdtd replace {host} --with OTHER`"
+        "if {host} is dead, give it a new disk and run `sdtd replace {host}`, or let another host \
+         take over with `sdtd replace {host} --with OTHER=ADDRESS`"
     );
     Some(Problem::new(ErrorCode::AllHostsNeeded, rule).with_help(help))
 }

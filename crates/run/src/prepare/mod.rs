@@ -43,7 +43,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::{
     InstanceSelection, PlanInput, check_may_destroy, host_checks, plan_destroy, plan_fixes,
-    plan_job_action, plan_restart, plan_start, plan_stop, restart_refusals, roll_option_refusals,
+    plan_job_action, plan_restart, plan_start, plan_stop, roll_option_refusals,
 };
 
 use crate::error::{RunError, refuse_if_any};
@@ -163,7 +163,7 @@ async fn prepare_start_stop(
 ) -> Result<PreparedPlan, RunError> {
     let observed = observe_majority(session).await?;
     let planner = RequestPlanner::new(session, request, &observed);
-    let plan = match &request.action {
+    let mut plan = match &request.action {
         RequestedAction::Start(_) => plan_start(planner.input(), selection),
         RequestedAction::Stop(_) => plan_stop(planner.input(), selection),
         _ => plan_restart(planner.input(), selection),
@@ -175,7 +175,10 @@ async fn prepare_start_stop(
         return Err(RunError::InvalidRequest(problem));
     }
     let refusals = roll_option_refusals(&plan, &session.config.catalog, &request.roll_options);
-    refuse_if_any([refusals, restart_refusals(&plan)].concat())?;
+    refuse_if_any(refusals)?;
+    let outages =
+        outage::check_restarts_beside_dead_hosts(session, &plan, request.accepts_outage).await?;
+    plan.warnings.extend(outages);
 
     Ok(PreparedPlan::new(session, request, observed, plan))
 }

@@ -10,11 +10,12 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::is_relocation_plan;
-use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
+use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange, Wave};
 
 use crate::error::{RunError, refuse_if_any};
 use crate::observed::Observed;
 use crate::session::Session;
+use crate::verify::Prober;
 
 /// How many unavailable partitions, tables or files the message lists.
 const MAX_LISTED_NAMES: usize = 40;
@@ -77,6 +78,80 @@ pub async fn check_outage(
 
     refuse_if_any(refused)?;
     Ok(notes)
+}
+
+/// Checks the gates of roles with a member on a host that is off. Waiting would not open them.
+///
+/// # Errors
+/// When clients would have to wait for a restart, unless that `is_accepted`. Then it is a warning.
+pub(super) async fn check_restarts_beside_dead_hosts(
+    session: &Session,
+    plan: &Plan,
+    is_accepted: bool,
+) -> Result<Vec<Problem>, RunError> {
+    let mut problems = Vec::new();
+    for wave in &plan.waves {
+        let (Some(role), Some(reachable)) = (&wave.role, &wave.members) else {
+            continue;
+        };
+        let dead = plan
+            .view
+            .members_of_role(role)
+            .filter(|member| !reachable.contains(&member.id));
+        let dead = Vec::from_iter(dead.map(|member| member.id.host.as_str()));
+        let prober = session.create_prober(plan.view.with_role_members(role, reachable));
+
+        let (cause, help) = match find_closed_gate(&prober, wave, dead.len()).await {
+            _ if is_accepted => (
+                format!("clients of {role} may have to wait while a member restarts"),
+                "no data are lost".to_owned(),
+            ),
+            Some(cause) => (
+                cause,
+                format!(
+                    "switch the host on, or replace it. With `{ACCEPT_OPTION}` the restart goes ahead: clients wait meanwhile, and no data are lost"
+                ),
+            ),
+            None => continue,
+        };
+        let cause = format!("with {} off, {cause}", dead.join(", "));
+        let code = if is_accepted {
+            ErrorCode::ServiceInterrupted
+        } else {
+            ErrorCode::GateClosed
+        };
+        problems.push(Problem::new(code, cause).with_help(help));
+    }
+
+    if is_accepted {
+        return Ok(problems);
+    }
+    refuse_if_any(problems).map(|()| Vec::new())
+}
+
+/// Says why the first instance of a wave can't restart that can't. The prober's view lacks the
+/// `dead` members.
+async fn find_closed_gate(prober: &Prober, wave: &Wave, dead: usize) -> Option<String> {
+    let view = &prober.view;
+    for batch in &wave.batches {
+        let member = view.find_instance(batch.instance.as_ref()?)?;
+        let (id, others) = (&member.id, view.peers(member).count() - 1);
+        let total = others + 1 + dead;
+        if view.role_view(id)?.needs_majority && others <= total / 2 {
+            return Some(format!(
+                "a restart of {id} ends the majority (quorum): {others} of {total} members would run"
+            ));
+        }
+        if others == 0 {
+            return Some(format!("{id} is the last member that runs"));
+        }
+        for probe in &wave.before {
+            if let Some(why) = prober.probe_instance(probe, member).await.reason() {
+                return Some(format!("the others can't do without {id}: {why}"));
+            }
+        }
+    }
+    None
 }
 
 async fn assess_service_outage(

@@ -9,10 +9,12 @@ use sdtd_catalog::descriptor::DataFolderSpec;
 use sdtd_driver::ProbeAnswer;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::{PackageOffers, PlanInput, instances_to_start_empty};
-use sdtd_plan_model::InstanceView;
+use sdtd_plan::{
+    PackageOffers, PlanInput, begins_anew, clients_of_store, instances_to_start_empty,
+};
+use sdtd_plan_model::{InstanceView, RoleRef};
 
 use crate::error::{RunError, refuse_if_any};
 use crate::verify::Prober;
@@ -43,7 +45,7 @@ pub(super) fn mark_instances_to_reinitialize(
         let cause = format!("{host} is unreachable, so its instances can't be restored");
         let help = format!(
             "give it a new disk with the same name and address, and run the same command again; or \
-             add another host to `hosts:`, and run `sdtd replace {host} --with OTHER`"
+             let another host take over with `sdtd replace {host} --with OTHER=ADDRESS`"
         );
         return Err(RunError::unreachable(
             Problem::new(ErrorCode::ReplacementUnreachable, cause).with_help(help),
@@ -92,6 +94,17 @@ pub(super) async fn check_may_reinitialize(
         let accepted = &planner.options.accepted_losses;
         let members = prober.view.instances_of_service(&id.service);
         let is_alone = members.filter(|peer| peer.id.role == id.role).count() == 1;
+        let role = RoleRef::of_instance(id);
+        if begins_anew(planner.input(), &role) {
+            let mut lost = planner.options.instances_to_reinitialize.iter();
+            if lost.find(|other| role.includes(other)) == Some(id) {
+                match check_loss_of_quorum(planner, &id.service) {
+                    Ok(warning) => warnings.push(warning),
+                    Err(refusal) => problems.push(refusal),
+                }
+            }
+            continue;
+        }
         if is_alone && (data.is_restored_by_peers(&id.role) || data.sole_copies_hook.is_some()) {
             match check_loss_of_only_copy(planner, id, data) {
                 Ok(warning) => warnings.push(warning),
@@ -146,6 +159,42 @@ async fn is_healthy(planner: &RequestPlanner<'_>, prober: &Prober, member: &Inst
     let facts = planner.observed.facts.get(&member.id.host);
     facts.is_some_and(|facts| facts.is_unit_running(&member.unit))
         && prober.probe_status(member).await.is_healthy
+}
+
+/// Returns a warning if a quorum may begin anew and the user has accepted that, and else the refusal.
+fn check_loss_of_quorum(
+    planner: &RequestPlanner<'_>,
+    service: &ServiceName,
+) -> Result<Problem, Problem> {
+    let lost = format!("no member of {service} has its data any more");
+    let owners = clients_of_store(planner.input(), service, true);
+    if !owners.is_empty() {
+        let owners = Vec::from_iter(owners.iter().map(ServiceName::as_str)).join(", ");
+        let cause = format!("{lost}, and those of {owners} are of no use without them");
+        return Err(
+            Problem::new(ErrorCode::DataNotRecoverable, cause).with_help(
+                "if a disk can be saved, bring it back. Otherwise begin anew: `sdtd destroy`, \
+             `sdtd deploy`, and `sdtd restore` of a backup",
+            ),
+        );
+    }
+
+    let problem = Problem::new(ErrorCode::DataNotRecoverable, lost);
+    let outcome = "the services that use it restart, and keep their data; only what your own programs stored there is lost";
+    let accepted = &planner.options.accepted_losses;
+    if accepted.contains(service.as_str()) {
+        return Ok(problem.with_help(format!("it starts empty, as you have accepted: {outcome}")));
+    }
+    let names = Vec::from_iter(
+        accepted
+            .iter()
+            .map(String::as_str)
+            .chain([service.as_str()]),
+    );
+    Err(problem.with_help(format!(
+        "if a disk can be saved, bring it back. Otherwise run the same command with `--accept-loss {}`: {outcome}",
+        names.join(",")
+    )))
 }
 
 /// Returns a warning if the user has accepted that the only instance of a role starts empty, and

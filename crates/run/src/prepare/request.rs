@@ -144,6 +144,7 @@ impl Request {
     pub(super) fn plan_options(&self) -> PlanOptions {
         let mut options = PlanOptions {
             roll_options: self.roll_options.clone(),
+            accepts_outage: self.accepts_outage,
             accepted_losses: self.accepted_losses.clone(),
             is_rollback: matches!(self.action, RequestedAction::Rollback),
             ..PlanOptions::default()

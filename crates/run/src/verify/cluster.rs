@@ -152,15 +152,25 @@ where
 
 /// "Not yet" counts as failed.
 fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) {
+    let what = if answer.is_yes() {
+        check.probe.describe_success()
+    } else {
+        check.probe.to_string()
+    };
+    // What a pattern has captured is no sentence.
+    let is_captured =
+        check.probe.port_name().is_some() || matches!(check.probe, Probe::AnyOfRole { .. });
     let outcome = match answer {
-        ProbeAnswer::Yes(detail) => Outcome::Ok { detail },
+        ProbeAnswer::Yes(detail) => Outcome::Ok {
+            detail: detail.filter(|_| !is_captured),
+        },
         ProbeAnswer::NotYet(why) | ProbeAnswer::Broken(why) => Outcome::Failed {
             error: Problem::new(ErrorCode::VerificationFailed, why),
         },
     };
     events.emit(EventKind::Checked {
         who: check.who.clone(),
-        what: check.probe.to_string(),
+        what,
         outcome,
     });
 }

@@ -245,11 +245,15 @@ impl Prober {
     }
 
     /// Runs a probe for a whole service: a driver's probe by its driver, any other on the first
-    /// instance.
+    /// instance whose host is on.
     pub async fn probe_service(&self, probe: &Probe, service: &ServiceName) -> ProbeAnswer {
         let answer = match probe {
             Probe::Driver(_) => self.probe_driver(probe, service, None).await,
-            other => match self.view.instances_of_service(service).next() {
+            other => match self
+                .view
+                .instances_of_service(service)
+                .min_by_key(|member| !self.view.is_host_reachable(member))
+            {
                 Some(first) => self.probe_instance(other, first).await,
                 None => ProbeAnswer::Broken(format!("{service} has no instances")),
             },
@@ -562,7 +566,7 @@ impl Dialer for ClusterDialer {
 
 impl ClusterDialer {
     fn find_absent_member(&self, address: &str) -> Option<&InstanceView> {
-        let mut members = self.view.members.iter();
+        let mut members = self.view.members.iter().chain(&self.view.leaving);
         members.find(|member| member.address == address && !self.view.is_host_reachable(member))
     }
 

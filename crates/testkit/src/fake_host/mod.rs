@@ -106,6 +106,8 @@ pub struct FakeHostState {
     pub arch: Option<CpuArchitecture>,
     /// The host's files, by path.
     pub files: BTreeMap<String, FileFact>,
+    /// The free MiB of the disks beside the system's, by mount point.
+    pub data_disks: BTreeMap<String, u64>,
     /// The host's directories, by path.
     pub dirs: BTreeMap<String, DirFact>,
     /// The targets of the host's symlinks, by path.
@@ -259,7 +261,9 @@ impl InMemoryHost for FakeHost {
             clock_offset: 0,
             user: "root".to_owned(),
             systemd: !request.pidfiles,
-            disks: BTreeMap::new(),
+            disks: (request.disks.iter())
+                .filter_map(|path| Some((path.clone(), state.disk_of(path)?)))
+                .collect(),
             users: state.users.intersection(&request.users).cloned().collect(),
             files,
             dirs: state

@@ -1,8 +1,8 @@
 //! Applies steps to a fake host.
 
-use sdtd_facts::{DirFact, FileFact, PathClaim, UnitState, is_garbled};
+use sdtd_facts::{DirFact, DiskSpace, FileFact, PathClaim, UnitState, is_garbled};
 use sdtd_host::{HostStatePaths, StepResult};
-use sdtd_plan_model::{Step, UnitChange, replace_marked_block};
+use sdtd_plan_model::{MOVED_SUFFIX, Step, UnitChange, replace_marked_block};
 
 use super::FakeHostState;
 
@@ -118,6 +118,9 @@ impl FakeHostState {
                 return StepResult::Failed(vec!["Failed to connect to bus".to_owned()]);
             }
             Step::SetAside { path } => return changed_if(self.set_aside(state_paths, path)),
+            Step::MoveData {
+                from, to, marker, ..
+            } => return self.move_data(from, to, marker),
             Step::Unit { unit, to, .. } => self.change_unit(state_paths, unit, *to),
             Step::RequireEmpty { path, .. } if self.is_empty(path) => return StepResult::Ok,
             Step::RequireEmpty { path, .. } => {
@@ -191,6 +194,41 @@ impl FakeHostState {
         self.dirs.retain(|other, _| !other.starts_with(&below));
         self.dirs.insert(aside, folder);
         true
+    }
+
+    /// Copies the files of a folder into an empty one, and renames the old marker.
+    fn move_data(&mut self, from: &str, to: &str, marker: &str) -> StepResult {
+        let old_marker = format!("{from}/{marker}");
+        if self.files.contains_key(&format!("{to}/{marker}"))
+            && !self.files.contains_key(&old_marker)
+        {
+            return StepResult::Ok;
+        }
+        if !self.is_empty(to) {
+            return StepResult::Stale(vec![format!("{to} has data now")]);
+        }
+
+        for (path, file) in self.files.clone() {
+            if let Some(name) = path.strip_prefix(&format!("{from}/")) {
+                self.files.insert(format!("{to}/{name}"), file);
+            }
+        }
+        let moved = self.files.remove(&old_marker);
+        self.files
+            .extend(moved.map(|file| (old_marker + MOVED_SUFFIX, file)));
+        StepResult::Changed
+    }
+
+    /// Returns the disk that a path is on, if the host has any for data.
+    pub(super) fn disk_of(&self, path: &str) -> Option<DiskSpace> {
+        let mut disks = self.data_disks.iter();
+        let found = disks.find(|(mount, _)| format!("{path}/").starts_with(&format!("{mount}/")));
+        let free_mb = found.map_or(50_000, |(_, free_mb)| *free_mb);
+        (!self.data_disks.is_empty()).then(|| DiskSpace {
+            total_mb: 100_000,
+            free_mb,
+            mount_point: found.map(|(mount, _)| mount.clone()),
+        })
     }
 
     /// Marks a one-time step as begun but not done, as a failure leaves it. Ignores other steps.

@@ -119,7 +119,11 @@ fn find_migration(catalog: &Catalog, name: &str) -> Result<AvailableMigration, C
     let mut known = Vec::new();
     for (service, folder) in catalog.iter() {
         for (setting, spec) in folder.descriptor.settings.iter() {
-            for migration in spec.migrations.iter() {
+            for migration in spec
+                .migrations
+                .iter()
+                .filter(|migration| migration.stop.is_none())
+            {
                 if migration.name == name {
                     return Ok(AvailableMigration {
                         service: service.clone(),

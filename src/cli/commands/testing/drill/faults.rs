@@ -468,7 +468,7 @@ fn report_row(report: &DrillReport) -> Vec<String> {
         ),
         match report.allowed_ms {
             Some(most) => format!(
-                "{} of {}",
+                "{} (limit {})",
                 format_pause(report.pause_ms),
                 format_duration(most)
             ),

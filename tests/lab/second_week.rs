@@ -1,0 +1,191 @@
+//! What happens to a cluster after its first deploy, under `.local` names and with its defaults.
+
+use std::time::{Duration, Instant};
+
+use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
+use crate::support::dashboard::wait_for;
+use crate::support::harness::report_progress;
+use crate::support::lab::{Lab, ssh_config};
+
+use super::hadoop::hbase::{run_client, start_writer, stop_writer};
+use super::hadoop::hdfs::{as_user, assert_files_are_intact, write_files};
+use super::main_job::{Producer, run_stage, try_run};
+
+const BOARDS: [&str; 4] = ["pi1", "pi2", "pi3", "pi4"];
+/// The board that never fails. HBase's client runs there.
+const CLIENT_HOST: &str = "pi4";
+
+fn write_inventory(cli: &Cli, services: &str) {
+    let hosts = BOARDS.map(|host| format!("  {host}: {{ address: {host}.local, memory: 4G }}\n"));
+    let (config, hosts) = (ssh_config(), hosts.concat());
+    cli.write_inventory(&format!(
+        "cluster: lab\nssh: {{ config: {config:?} }}\nhosts:\n{hosts}services:\n{services}"
+    ));
+}
+
+fn edit_inventory(cli: &Cli, old: &str, new: &str) {
+    let text = std::fs::read_to_string(cli.path("inventory.yaml")).unwrap();
+    assert!(text.contains(old), "{text}");
+    cli.write_inventory(&text.replace(old, new));
+}
+
+/// Kafka's and HBase's own Java clients write throughout.
+pub fn a_cluster_gets_a_standby_a_disk_and_a_spare_under_load(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::on_laptop();
+    write_inventory(
+        &cli,
+        "  zookeeper: { servers: [pi1, pi2, pi3] }
+  kafka: { brokers: [pi1, pi2, pi3] }
+  hdfs: { namenodes: [pi4], datanodes: [pi1, pi2, pi3] }
+  hbase: { masters: [pi4], regionservers: [pi3, pi4] }
+  hbase-gateway: { thrift: 0, rest: [pi2] }
+  haproxy: { on: [pi4] }
+topics: { velib-stations: { partitions: 10 } }
+",
+    );
+    run_stage(&cli, "sdtd deploy");
+    run_client(lab, CLIENT_HOST, "put 0 500");
+    run_stage(&cli, "curl -sf pi4.local:19085/rows/schema").assert_contains(&["rows"]);
+    try_run(&cli, "sdtd shell hbase").assert_contains(&["only in Apache's archive"]);
+    assert_status_names_frozen_namenode(lab, &cli);
+    let mut producer = Producer::start(&cli);
+    start_writer(lab, CLIENT_HOST, 1000);
+
+    edit_inventory(&cli, "namenodes: [pi4]", "namenodes: [pi4, pi1]");
+    run_stage(&cli, "sdtd deploy").assert_contains(&["second NameNode", "deployed and verified"]);
+    producer.assert_all_are_stored();
+
+    move_data_with_a_kill(lab, &cli);
+    producer.assert_all_are_stored();
+
+    lab.run(&["unplug", "pi1"]);
+    wait_for("its name is gone", 180, || {
+        let found = try_run(&cli, "getent hosts pi1.local");
+        (found.code != Some(0)).then_some(()).ok_or(found.stdout)
+    });
+    producer.assert_all_are_stored();
+    try_commands_beside_dead_board(&cli);
+    producer.assert_all_are_stored();
+
+    lab.run(&["loop", "pi5", "/mnt/ssd", "4000"]);
+    run_stage(&cli, "sdtd replace pi1 --with pi5=pi5.local");
+    run_stage(&cli, "sdtd status && sdtd plan --check");
+
+    producer.finish();
+    let rows = stop_writer(lab, CLIENT_HOST);
+    report_progress(rows.lines().last().unwrap());
+    assert!(rows.contains(" lost 0 "), "{rows}");
+    run_client(lab, CLIENT_HOST, "check 0 500");
+}
+
+fn assert_status_names_frozen_namenode(lab: &Lab, cli: &Cli) {
+    lab.on("pi4", "systemctl kill -s STOP hdfs-namenode");
+    let status = try_run(cli, "sdtd status").assert_code(4);
+    lab.on("pi4", "systemctl kill -s CONT hdfs-namenode");
+    let sentence = status.stdout.lines().next().unwrap();
+    assert!(sentence.contains("hdfs.namenode@pi4"), "{status}");
+    assert!(!status.combined().contains("Exception"), "{status}");
+    report_progress(&format!("{sentence} After {:.0?}", status.took));
+}
+
+fn move_data_with_a_kill(lab: &mut Lab, cli: &Cli) {
+    for service in ["kafka", "hdfs"] {
+        let old = format!("  {service}: {{ ");
+        edit_inventory(cli, &old, &format!("{old}data: /mnt/ssd, "));
+    }
+    for host in &BOARDS[1..] {
+        lab.run(&["loop", host, "/mnt/ssd", "4000"]);
+    }
+    let refused = try_run(cli, "sdtd deploy").assert_code(6);
+    refused.assert_contains(&["kafka.broker@pi1", "no disk is mounted there"]);
+    lab.run(&["loop", "pi1", "/mnt/ssd", "4000"]);
+
+    let mut deploy = RunningCommand::start(&mut cli.shell("exec sdtd deploy --yes --json"));
+    while deploy
+        .stdout_so_far()
+        .matches(r#""next":"copy the data"#)
+        .count()
+        < 2
+    {
+        assert!(!deploy.has_exited(), "{}", deploy.stdout_so_far());
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    deploy.kill();
+    run_stage(cli, "sdtd deploy").assert_contains(&["deployed and verified"]);
+
+    let folders = "ls -d /mnt/ssd*/*-* /var/lib/kafka/b* /var/lib/hdfs/*node 2>/dev/null; true";
+    assert_eq!(
+        lab.on("pi1", folders),
+        "/mnt/ssd/hdfs-datanode\n/mnt/ssd/hdfs-journalnode\n/mnt/ssd/hdfs-namenode\n/mnt/ssd/kafka-broker\n"
+    );
+}
+
+fn try_commands_beside_dead_board(cli: &Cli) {
+    let restart = "sdtd restart --only kafka.broker@pi2";
+    let refused = try_run(cli, restart).assert_code(6);
+    refused.assert_contains(&["with pi1 off", "--accept-unavailable"]);
+    run_stage(cli, &format!("{restart} --accept-unavailable"));
+
+    for command in [
+        "restart --only hbase-gateway",
+        "topics list",
+        "groups list",
+        "history",
+        "shell hdfs -- hdfs dfs -ls /hbase",
+        "exec --only pi2 true",
+    ] {
+        run_with_timeout(&mut cli.shell(&format!("sdtd --yes {command}")), 120).assert_success();
+    }
+    for (command, code) in [
+        ("status", 4),
+        ("plan", 4),
+        ("scale --brokers 4", 3),
+        ("destroy", 3),
+    ] {
+        let output = try_run(cli, &format!("sdtd {command}")).assert_code(code);
+        output.assert_contains(&["pi1"]);
+    }
+}
+
+pub fn hdfs_outlasts_a_frozen_datanode_and_the_loss_of_zookeeper(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::on_laptop();
+    write_inventory(
+        &cli,
+        "  zookeeper: { servers: [pi4] }
+  hdfs: { namenodes: [pi1, pi2], datanodes: [pi1, pi2, pi3] }
+  hbase: { masters: [pi4], regionservers: [pi4] }
+",
+    );
+    run_stage(&cli, "sdtd deploy");
+    run_client(lab, CLIENT_HOST, "put 0 500");
+
+    write_files(lab, "pi1");
+
+    lab.on("pi3", "systemctl kill -s STOP hdfs-datanode");
+    let frozen = Instant::now();
+    let put = "seq 1000 | sh /etc/hdfs/client/run.sh hdfs dfs -put - /beside-frozen";
+    std::thread::scope(|threads| {
+        threads.spawn(|| lab.on("pi1", &as_user("hdfs", put)));
+        run_client(lab, CLIENT_HOST, "put 500 600");
+    });
+    report_progress(&format!(
+        "a file and rows beside a frozen DataNode: {:.0?}",
+        frozen.elapsed()
+    ));
+    assert!(frozen.elapsed() < Duration::from_secs(120));
+    lab.on("pi3", "systemctl kill -s CONT hdfs-datanode");
+
+    lab.on(
+        "pi4",
+        "systemctl stop zookeeper-server; rm -r /var/lib/zookeeper/server",
+    );
+    let reinitialize = "sdtd deploy --reinitialize zookeeper.server@pi4";
+    let refused = try_run(&cli, reinitialize).assert_code(6);
+    refused.assert_contains(&["--accept-loss zookeeper"]);
+    run_stage(&cli, &format!("{reinitialize} --accept-loss zookeeper"));
+    assert_files_are_intact(lab, "pi1");
+    run_client(lab, CLIENT_HOST, "check 0 600");
+    run_stage(&cli, "sdtd status && sdtd plan --check");
+}
