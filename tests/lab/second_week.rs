@@ -47,7 +47,7 @@ topics: { velib-stations: { partitions: 10 } }
     run_stage(&cli, "sdtd deploy");
     run_client(lab, CLIENT_HOST, "put 0 500");
     run_stage(&cli, "curl -sf pi4.local:19085/rows/schema").assert_contains(&["rows"]);
-    try_run(&cli, "sdtd shell hbase").assert_contains(&["only in Apache's archive"]);
+    try_run(&cli, "echo list | sdtd shell hbase").assert_contains(&["only in Apache's archive"]);
     assert_status_names_frozen_namenode(lab, &cli);
     let mut producer = Producer::start(&cli);
     start_writer(lab, CLIENT_HOST, 1000);
