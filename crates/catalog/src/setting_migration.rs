@@ -28,16 +28,16 @@ pub struct SettingMigration {
     /// The setting's value after the migration.
     pub to: String,
     /// The intermediate values, in order. Users never write them; conditions (`when`) and
-    /// templates read them.
+    /// templates read them. For services that change without a stop.
     #[serde(default)]
     pub through: Vec<IntermediateValue>,
     /// The versions or release lines of the service that support the migration.
     pub versions: Vec<String>,
-    /// Other settings that the migration needs.
+    /// Other settings that the migration needs, for services that can migrate only in some modes.
     #[serde(default)]
     pub when: SettingCondition,
     /// A hook that runs on one host when the migration is undone, after the roles of the
-    /// intermediate values have stopped.
+    /// intermediate values have stopped. For services whose migration leaves state behind.
     #[serde(default)]
     pub undo: Option<MigrationUndoHook>,
     /// Makes the change in one step, which can't be undone, while the service and all that need it

@@ -44,6 +44,7 @@ use crate::input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refus
 use crate::operations::connectors::{connector_change_waves, connector_removal_waves};
 use crate::operations::full_stop::{select_with_dependents, stop_waves};
 use crate::operations::jobs::{job_start_waves, job_stop_waves};
+use crate::operations::lost_quorums::clients_of_lost_quorums;
 use crate::operations::schedule::append_waves;
 use crate::operations::service_removal;
 use crate::operations::start_stop::InstanceSelection;
@@ -67,7 +68,6 @@ use crate::state::{agree, renames};
 use crate::transitions::default_standbys::missing_standby_refusals;
 use crate::transitions::finalization::{finalization_spec, versions_not_finalized};
 use crate::transitions::host_replacement;
-use crate::transitions::lost_quorums::clients_of_lost_quorums;
 use crate::transitions::migrations;
 use crate::transitions::migrations::MigrationPhase;
 use crate::transitions::relocation::{is_relocated, relocation_warning};

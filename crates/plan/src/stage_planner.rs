@@ -31,6 +31,7 @@ use crate::operations::firewall::push_firewall_changes;
 use crate::operations::host_preparation::{
     RecordTexts, push_host_preparation, push_ledger_repair, record_texts,
 };
+use crate::operations::lost_quorums::begins_anew;
 use crate::operations::names::push_name_keeping;
 use crate::operations::obsolete_roles::push_obsolete_role_removal;
 use crate::operations::package_installation::push_package_installation;
@@ -56,7 +57,6 @@ use crate::render::context::RenderContext;
 use crate::state::previous::PreviousHostState;
 use crate::transitions::disk_changes::{FolderChange, folder_change_refusals, folder_changes};
 use crate::transitions::host_replacement;
-use crate::transitions::lost_quorums::begins_anew;
 use crate::transitions::relocation::is_relocated;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members.

@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn set_list_replaces_a_count_or_extends_a_list() {
+    fn set_list_replaces_a_count_or_changes_the_end_of_a_list() {
         for (before, after) in [
             (
                 "services: { db: { nodes: 2 } } # two",
@@ -394,6 +394,10 @@ mod tests {
                 "services:\n  db:\n    nodes:\n      - a # first\n      - b # second\n      - c\n    x: 1\n",
             ),
             (
+                "services: { db: { nodes: [a, b, c, d] } }",
+                "services: { db: { nodes: [a, b, c] } }",
+            ),
+            (
                 "services:\n  db:\n    nodes:\n    - a\n    - b",
                 "services:\n  db:\n    nodes:\n    - a\n    - b\n    - c\n",
             ),
@@ -403,7 +407,7 @@ mod tests {
         }
         for other in [
             "services: { db: { nodes: [b, a] } }",
-            "services: { db: { nodes: [a, b, c, d] } }",
+            "services: { db: { nodes: [a, b, d, c] } }",
             "x: &l [a]\nservices: { db: { nodes: *l } }",
             "services: { db: { nodes: \"${N}\" } }",
         ] {

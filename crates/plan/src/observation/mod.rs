@@ -14,6 +14,7 @@
 //! 6. The recorded state of security is adopted. If a setting is migrating, or files, services or
 //!    DNS names have left the inventory, the hosts are asked again.
 
+mod dropped_folders;
 mod leaving_hosts;
 mod renamed_hosts;
 
@@ -35,7 +36,6 @@ use crate::records::obsolete_files::unqueried_config_files;
 use crate::records::ownership::derive_missing_ledgers;
 use crate::records::removed_services::removal_facts_requests;
 use crate::state::{ClusterState, agree};
-use crate::transitions::disk_changes::dropped_folder_requests;
 use crate::transitions::host_replacement::add_recorded_replacements;
 use crate::transitions::migrations::clusters_to_ask_about;
 use crate::transitions::relocation::earlier_names;
@@ -286,7 +286,7 @@ fn transition_requests(input: PlanInput<'_>, first: &FactsRequests) -> Option<Fa
     let removed_files = unqueried_config_files(input.cluster, input.catalog, input.facts);
     let removed_services = removal_facts_requests(input);
     let names = earlier_names(input);
-    let dropped_folders = dropped_folder_requests(input, first);
+    let dropped_folders = dropped_folders::dropped_folder_requests(input, first);
     // The usual case: return before the requests are computed again.
     if variants.is_empty()
         && removed_files.is_empty()

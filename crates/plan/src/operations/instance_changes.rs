@@ -6,7 +6,7 @@ use sdtd_catalog::descriptor::Probe;
 use sdtd_model::id::InstanceId;
 use sdtd_plan_model::{Batch, Wave};
 
-use crate::transitions::lost_quorums::begins_anew;
+use crate::operations::lost_quorums::begins_anew;
 
 use super::OperationKind;
 use super::stage_context::RoleContext;

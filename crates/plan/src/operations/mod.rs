@@ -39,6 +39,7 @@ mod instance_changes;
 mod instance_comparison;
 pub(crate) mod jobs;
 mod joint_initialization;
+pub(crate) mod lost_quorums;
 pub(crate) mod maintenance;
 mod member_removal;
 pub(crate) mod names;

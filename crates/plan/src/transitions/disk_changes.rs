@@ -5,13 +5,11 @@
 //! 3. The hosts' lists name the old folders until then, and the markers in both folders tell how far
 //!    each member is (`host/move_data.sh`). So the next run continues an interrupted one.
 
-use std::collections::BTreeMap;
-
-use sdtd_facts::{FactsRequest, HostFacts};
+use sdtd_facts::HostFacts;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::id::InstanceId;
 use sdtd_model::units::format_rough_bytes;
 use sdtd_plan_model::{MOVED_SUFFIX, Step};
 
@@ -19,7 +17,6 @@ use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::PlanInput;
-use crate::planning_context::{desired_instances, with_final_phase};
 
 /// The room in bytes that must be left on a disk after the data have moved there.
 const SPARE_BYTES: u64 = 200 << 20;
@@ -109,49 +106,7 @@ pub(crate) fn folder_changes(
         .collect()
 }
 
-/// Returns what the hosts must report about folders that the inventory no longer names. `asked` is
-/// what they have reported, which has all folders that it names.
-pub(crate) fn dropped_folder_requests(
-    input: PlanInput<'_>,
-    asked: &BTreeMap<HostName, FactsRequest>,
-) -> BTreeMap<HostName, FactsRequest> {
-    let known = &input.state.data_folders;
-    let has_unasked_folder = |id: &InstanceId| {
-        let is_asked = |path| {
-            asked
-                .get(&id.host)
-                .is_none_or(|all| all.paths.contains(path))
-        };
-        !known.folders_of(id).iter().all(is_asked)
-    };
-    let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
-    if !known
-        .instances()
-        .any(|id| input.cluster.services.contains_key(&id.service) && has_unasked_folder(&id))
-    {
-        return requests;
-    }
-
-    // The plan reports a template that can't be rendered.
-    for instance in with_final_phase(input, desired_instances).unwrap_or_default() {
-        for from in known.dropped_folders(&instance) {
-            let request = requests.entry(instance.member.id.host.clone()).or_default();
-            for new in &instance.guards {
-                let marker = format!("{from}/{}", new.marker_name());
-                request
-                    .markers
-                    .extend([format!("{marker}{MOVED_SUFFIX}"), marker]);
-                request.disks.insert(new.folder.clone());
-                request.sizes.insert(unfinished_copy(&new.folder));
-            }
-            request.paths.insert(from.clone());
-            request.sizes.insert(from);
-        }
-    }
-    requests
-}
-
-fn unfinished_copy(folder: &str) -> String {
+pub(crate) fn unfinished_copy(folder: &str) -> String {
     format!("{folder}.sdtd-new")
 }
 

@@ -17,7 +17,6 @@ pub(crate) mod finalization;
 pub(crate) mod generated_values;
 pub(crate) mod host_replacement;
 pub(crate) mod kept_versions;
-pub(crate) mod lost_quorums;
 pub(crate) mod migrations;
 pub(crate) mod newer_version;
 pub(crate) mod packages_in_use;
