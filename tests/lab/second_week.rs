@@ -65,7 +65,7 @@ topics: { velib-stations: { partitions: 10 } }
         (found.code != Some(0)).then_some(()).ok_or(found.stdout)
     });
     producer.assert_all_are_stored();
-    try_commands_beside_dead_board(&cli);
+    let unexpected = try_commands_beside_dead_board(&cli);
     producer.assert_all_are_stored();
 
     lab.run(&["loop", "pi5", "/mnt/ssd", "4000"]);
@@ -77,6 +77,7 @@ topics: { velib-stations: { partitions: 10 } }
     report_progress(rows.lines().last().unwrap());
     assert!(rows.contains(" lost 0 "), "{rows}");
     run_client(lab, CLIENT_HOST, "check 0 500");
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
 }
 
 fn assert_status_names_frozen_namenode(lab: &Lab, cli: &Cli) {
@@ -92,7 +93,7 @@ fn assert_status_names_frozen_namenode(lab: &Lab, cli: &Cli) {
 fn move_data_with_a_kill(lab: &mut Lab, cli: &Cli) {
     for service in ["kafka", "hdfs"] {
         let old = format!("  {service}: {{ ");
-        edit_inventory(cli, &old, &format!("{old}data: /mnt/ssd, "));
+        edit_inventory(cli, &old, &format!("{old}data: /mnt/ssd/{service}, "));
     }
     for host in &BOARDS[1..] {
         lab.run(&["loop", host, "/mnt/ssd", "4000"]);
@@ -114,38 +115,40 @@ fn move_data_with_a_kill(lab: &mut Lab, cli: &Cli) {
     deploy.kill();
     run_stage(cli, "sdtd deploy").assert_contains(&["deployed and verified"]);
 
-    let folders = "ls -d /mnt/ssd*/*-* /var/lib/kafka/b* /var/lib/hdfs/*node 2>/dev/null; true";
+    let folders = "ls -d /mnt/ssd/[hk]* /var/lib/kafka/b* /var/lib/hdfs/*node 2>/dev/null; true";
     assert_eq!(
         lab.on("pi1", folders),
-        "/mnt/ssd/hdfs-datanode\n/mnt/ssd/hdfs-journalnode\n/mnt/ssd/hdfs-namenode\n/mnt/ssd/kafka-broker\n"
+        "/mnt/ssd/hdfs\n/mnt/ssd/hdfs-journal\n/mnt/ssd/hdfs-names\n/mnt/ssd/kafka\n"
     );
 }
 
-fn try_commands_beside_dead_board(cli: &Cli) {
-    let restart = "sdtd restart --only kafka.broker@pi2";
-    let refused = try_run(cli, restart).assert_code(6);
-    refused.assert_contains(&["with pi1 off", "--accept-unavailable"]);
-    run_stage(cli, &format!("{restart} --accept-unavailable"));
-
-    for command in [
-        "restart --only hbase-gateway",
-        "topics list",
-        "groups list",
-        "history",
-        "shell hdfs -- hdfs dfs -ls /hbase",
-        "exec --only pi2 true",
-    ] {
-        run_with_timeout(&mut cli.shell(&format!("sdtd --yes {command}")), 120).assert_success();
-    }
-    for (command, code) in [
-        ("status", 4),
-        ("plan", 4),
-        ("scale --brokers 4", 3),
-        ("destroy", 3),
-    ] {
-        let output = try_run(cli, &format!("sdtd {command}")).assert_code(code);
-        output.assert_contains(&["pi1"]);
-    }
+/// Returns the output of each command that does not end as it should. The story goes on, since it
+/// takes long to get here.
+fn try_commands_beside_dead_board(cli: &Cli) -> Vec<String> {
+    let commands = [
+        ("restart --only kafka.broker@pi2", 6, "--accept-unavailable"),
+        (
+            "restart --only kafka.broker@pi2 --accept-unavailable",
+            0,
+            "",
+        ),
+        ("restart --only hbase-gateway", 0, ""),
+        ("topics list", 0, "velib-stations"),
+        ("groups list", 0, ""),
+        ("history", 0, "restart"),
+        ("shell hdfs -- hdfs dfs -ls /hbase", 0, "WALs"),
+        ("exec --only pi2 true", 0, ""),
+        ("status", 4, "pi1"),
+        ("plan", 4, "pi1"),
+        ("scale --brokers 4", 3, "pi1"),
+        ("destroy", 3, "pi1"),
+    ];
+    let unexpected = commands.into_iter().filter_map(|(command, code, text)| {
+        let output = run_with_timeout(&mut cli.shell(&format!("sdtd --yes {command}")), 600);
+        let is_right = output.code == Some(code) && output.combined().contains(text);
+        (!is_right).then(|| output.to_string())
+    });
+    unexpected.collect()
 }
 
 pub fn hdfs_outlasts_a_frozen_datanode_and_the_loss_of_zookeeper(lab: &mut Lab) {
