@@ -24,6 +24,7 @@ use anyhow::Context;
 use sdtd_catalog::{Catalog, DESCRIPTOR_FILE, service_name_of_folder};
 use sdtd_inventory::Findings;
 use sdtd_inventory::yaml_tree::parse_yaml;
+use sdtd_model::text_input::read_small_text;
 
 pub use descriptor_shape::{DescriptorEntry, DescriptorShape};
 pub use folder_check::BuiltInNames;
@@ -55,8 +56,7 @@ pub fn check_service_folder(
     built_in: &BuiltInNames,
 ) -> anyhow::Result<Vec<Findings>> {
     let path = dir.join(DESCRIPTOR_FILE);
-    let text =
-        std::fs::read_to_string(&path).with_context(|| format!("can't read {}", path.display()))?;
+    let text = read_small_text(&path).with_context(|| format!("can't read {}", path.display()))?;
     let (root, mut findings) = match parse_yaml(&text) {
         Ok(parsed) => parsed,
         Err(finding) => return Ok(vec![Findings::new(&path, &text, vec![*finding])]),

@@ -5,6 +5,15 @@ use serde_json::json;
 
 use super::cluster_state::ClusterState;
 
+/// The maximum size of a message's key and value. They become one argument, for which Linux allows
+/// 128 KiB, and escapes can double their size.
+const MAX_MESSAGE_BYTES: usize = 60_000;
+/// The maximum size of a form, in which URL encoding can triple a message's size.
+pub(super) const MAX_FORM_BYTES: usize = 4 * MAX_MESSAGE_BYTES;
+/// The response to a larger message or form.
+pub(super) const TOO_LARGE: &str =
+    "nothing was sent: the page takes 60 kB at most; `sdtd produce --file` sends larger messages";
+
 /// The actions that the page offers.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -56,6 +65,8 @@ pub(super) struct ActionChoices {
     hosts: Vec<String>,
     /// The English and the French title of each drill, by its name.
     drills: indexmap::IndexMap<String, [String; 2]>,
+    /// Whether topics and groups may be missing, since something does not respond.
+    is_incomplete: bool,
 }
 
 impl ActionChoices {
@@ -84,6 +95,7 @@ impl ActionChoices {
 
         Self {
             selections: services.chain(instances).collect(),
+            is_incomplete: !state.snapshot.missing.is_empty(),
             roles: connection.scalable_roles.clone(),
             topics: topics.map(|topic| topic.name.clone()).collect(),
             groups: state
@@ -134,6 +146,14 @@ impl ActionForm {
             ActionKind::Rebalance | ActionKind::Create => true,
         };
 
+        if self.key.len() + self.value.len() > MAX_MESSAGE_BYTES {
+            return Err(TOO_LARGE);
+        }
+        if !is_known && choices.is_incomplete {
+            return Err(
+                "nothing was done, since the brokers do not answer; the overview shows why",
+            );
+        }
         if !is_known {
             return Err("the cluster has no such name; reload the page");
         }

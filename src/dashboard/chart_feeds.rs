@@ -18,6 +18,8 @@ pub(super) struct FeedState {
     pub chart: ValueChart,
     /// Why the consumer can't read some or all partitions; empty if it can.
     pub problem: String,
+    /// Whether the chart has values of messages that the topic no longer has.
+    pub is_obsolete: bool,
     /// When a page last fetched the chart's points.
     pub viewed_at: Instant,
     /// The next offset in each partition.
@@ -31,6 +33,7 @@ impl ChartFeed {
         Self(Mutex::new(FeedState {
             chart,
             problem: String::new(),
+            is_obsolete: false,
             viewed_at: Instant::now(),
             offsets: BTreeMap::new(),
             newest_times_ms: BTreeMap::new(),

@@ -4,6 +4,8 @@
 //! 2. The consumer begins at the start of the window, but with no more than 100,000 messages.
 //! 3. A lagging consumer seeks to the end of the topic, since a chart shows the present. The
 //!    skipped messages are counted.
+//! 4. A chart begins anew if messages that it has read are gone: their topic was deleted, or their
+//!    partition truncated.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -21,7 +23,7 @@ use sdtd_model::{ChartSpec, StopSignal};
 use sdtd_traffic::{ValueChart, now_ms};
 
 use super::chart_feeds::ChartFeed;
-use super::message_search::PARTITION_TIMEOUT;
+use super::partition_offsets::{PARTITION_TIMEOUT, find_offsets};
 use super::shared_state::Dashboard;
 
 /// The maximum number of open charts; each buffers one fetch response per broker.
@@ -42,14 +44,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) fn open_feed(
     dashboard: &Arc<Dashboard>,
     spec: &ChartSpec,
-) -> Result<Arc<ChartFeed>, &'static str> {
+) -> Result<Arc<ChartFeed>, String> {
     let mut feeds = dashboard.chart_feeds.lock();
     if let Some(feed) = feeds.get(spec) {
         feed.lock().viewed_at = Instant::now();
         return Ok(Arc::clone(feed));
     }
     if feeds.len() >= MAX_FEEDS {
-        return Err("too many charts are open in other tabs");
+        return Err("too many charts are open in other tabs".to_owned());
     }
 
     let feed = Arc::new(ChartFeed::new(ValueChart::new(spec.clone())?));
@@ -63,7 +65,7 @@ pub(super) fn open_feed(
     tokio::spawn(async move {
         tokio::select! {
             () = reader.read_forever() => {}
-            () = reader.remove_when_unviewed() => {}
+            () = reader.remove_when_useless() => {}
         }
     });
     Ok(feed)
@@ -76,13 +78,13 @@ struct FeedReader {
 }
 
 impl FeedReader {
-    async fn remove_when_unviewed(&self) {
+    async fn remove_when_useless(&self) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let mut feeds = self.dashboard.chart_feeds.lock();
             let mut state = self.feed.lock();
             state.chart.forget_old_points(now_ms());
-            if state.viewed_at.elapsed() > IDLE_CHART_TIMEOUT {
+            if state.is_obsolete || state.viewed_at.elapsed() > IDLE_CHART_TIMEOUT {
                 feeds.remove(&self.spec);
                 return;
             }
@@ -113,9 +115,13 @@ impl FeedReader {
             .await
             .map_err(|problem| problem.cause)?;
         let topic = topics.iter().find(|topic| topic.name == self.spec.topic);
-        let topic = topic.ok_or_else(|| format!("there is no topic `{}`", self.spec.topic))?;
+        let Some(topic) = topic else {
+            let mut state = self.feed.lock();
+            state.is_obsolete |= state.chart.counts.read > 0;
+            return Err(format!("there is no topic `{}`", self.spec.topic));
+        };
 
-        self.rewind_truncated_partitions(&*client, topic).await;
+        self.check_for_reused_offsets(&*client, topic).await;
         let partitions = self.choose_offsets(&*client, topic, backfill_limit).await;
         let options = ConsumerOptions {
             topic: topic.name.clone(),
@@ -136,9 +142,9 @@ impl FeedReader {
         }
     }
 
-    /// Rewinds to the first message that is newer than any read so far. That message precedes the
-    /// chart's offset if the partition's log was truncated and new messages reused the offsets.
-    async fn rewind_truncated_partitions(&self, client: &dyn MessageClient, topic: &TopicInfo) {
+    /// Finds the first message that is newer than any read so far. It precedes the chart's offset
+    /// only if new messages have reused the offsets.
+    async fn check_for_reused_offsets(&self, client: &dyn MessageClient, topic: &TopicInfo) {
         let newest_times_ms = self.feed.lock().newest_times_ms.clone();
         for partition in &topic.partitions {
             let index = partition.index;
@@ -154,8 +160,8 @@ impl FeedReader {
                 .unwrap_or_default();
 
             let mut state = self.feed.lock();
-            if let (Some(found), Some(known)) = (found.get(&id), state.offsets.get_mut(&index)) {
-                *known = (*known).min(*found);
+            if let (Some(found), Some(known)) = (found.get(&id), state.offsets.get(&index)) {
+                state.is_obsolete |= found < known;
             }
         }
     }
@@ -176,6 +182,7 @@ impl FeedReader {
         let mut wanted = BTreeMap::new();
         for (&index, &end) in &ends {
             // An offset beyond the end is from a topic that was deleted since.
+            state.is_obsolete |= state.offsets.get(&index) > Some(&end);
             let known = state.offsets.get(&index).filter(|offset| **offset <= end);
             let offset = known.max(starts.get(&index)).copied().unwrap_or(end);
             wanted.insert(index, (end - offset).max(0));
@@ -234,36 +241,13 @@ impl FeedReader {
     }
 }
 
-/// Asks the leaders for the offset of a position, by partition. Those that fail are left out.
-async fn find_offsets(
-    client: &dyn MessageClient,
-    topic: &TopicInfo,
-    position: LogPosition,
-) -> BTreeMap<i32, i64> {
-    let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
-    for partition in &topic.partitions {
-        if let Some(leader) = partition.leader {
-            let id = TopicPartition::new(&topic.name, partition.index);
-            by_leader.entry(leader).or_default().push(id);
-        }
-    }
-
-    let mut offsets = BTreeMap::new();
-    for (leader, partitions) in by_leader {
-        match client.find_offsets(leader, &partitions, position).await {
-            Ok(found) => offsets.extend(found.into_iter().map(|(id, at)| (id.partition, at))),
-            Err(problem) => debug!(leader, cause = problem.cause, "no offsets for a chart"),
-        }
-    }
-    offsets
-}
-
 struct FeedSink<'a>(&'a ChartFeed);
 
 impl MessageSink for FeedSink<'_> {
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         let mut state = self.0.lock();
-        state.offsets.insert(message.partition, message.offset + 1);
+        let expected = state.offsets.insert(message.partition, message.offset + 1);
+        state.is_obsolete |= expected > Some(message.offset);
         let time = message.content.timestamp_ms;
         let newest = state
             .newest_times_ms

@@ -4,7 +4,9 @@
 //!    numbers and the order of its fields stay as they are.
 //! 2. A search keeps only its hits, and ends after 100 of them; it says where it stopped, and can
 //!    go on from there.
-//! 3. A search ends when the browser disconnects.
+//! 3. Without a condition, and while it follows a topic, it keeps the newest 100 by their time.
+//!    Partitions are read one after another, so the first 100 would all be from a few of them.
+//! 4. A search ends when the browser disconnects.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -30,6 +32,7 @@ use sdtd_traffic::{FilterVerdict, MessageFilter, parse_position, write_escaped};
 
 use super::json_layout::lay_out_json;
 use super::page_renderer::render_template;
+use super::partition_offsets::{PARTITION_TIMEOUT, find_offsets};
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
@@ -37,10 +40,10 @@ use super::translation::PageLanguage;
 const MAX_HITS: usize = 100;
 /// Message values are truncated to this many bytes for display.
 const MAX_VALUE_BYTES: usize = 2000;
+/// The maximum number of a message's headers that are shown.
+const MAX_HEADERS: usize = 30;
 /// How often hits and progress are sent.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a partition may be unavailable before it is reported as missing.
-pub(super) const PARTITION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The form of a search. An empty field sets no condition.
 #[derive(Debug, Default, Deserialize)]
@@ -58,48 +61,43 @@ pub(super) struct SearchQuery {
     resume: String,
     /// How many messages earlier searches have read.
     read: u64,
+    /// How many hits the page has from a search whose connection was lost.
+    found: usize,
 }
 
 impl SearchQuery {
     fn to_filter(&self) -> Result<MessageFilter, String> {
         let [key, contains] =
             [&self.key, &self.contains].map(|text| (!text.is_empty()).then(|| text.clone()));
-        let fields = split_conditions(&self.field).map(str::parse);
+        let fields = Some(self.field.trim()).filter(|text| !text.is_empty());
         Ok(MessageFilter {
             key,
             contains,
-            fields: fields.collect::<Result<_, _>>().map_err(str::to_owned)?,
+            fields: Vec::from_iter(fields.map(str::parse).transpose()?),
         })
     }
 
-    /// Parses `from`; if it is empty, returns the topic's start for a filtered search without
-    /// follow, else the last 10.
+    /// Whether the form asks for nothing but a topic.
+    fn wants_newest(&self) -> bool {
+        let fields = [
+            &self.key,
+            &self.contains,
+            &self.field,
+            &self.from,
+            &self.resume,
+        ];
+        !self.follow && fields.iter().all(|text| text.is_empty())
+    }
+
     fn start_position(&self) -> Result<LogPosition, String> {
-        let is_search = [&self.key, &self.contains, &self.field]
-            .iter()
-            .any(|text| !text.is_empty());
         match self.from.trim() {
-            "" if is_search && !self.follow => Ok(LogPosition::Start),
-            "" => Ok(LogPosition::BeforeEnd(10)),
+            "" if self.follow => Ok(LogPosition::BeforeEnd(10)),
+            // The newest messages may all be in one partition.
+            "" if self.wants_newest() => Ok(LogPosition::BeforeEnd(MAX_HITS as i64)),
+            "" => Ok(LogPosition::Start),
             text => parse_position(text),
         }
     }
-}
-
-/// Splits the conditions on fields that a form has in one input, such as `city=lyon and number=3`.
-pub(super) fn split_conditions(text: &str) -> impl Iterator<Item = &str> {
-    // A value may contain ` and ` too: only a part with `=` begins another condition.
-    let joints = text.match_indices(" and ").filter(|(at, word)| {
-        let next = text[at + word.len()..].split(" and ").next();
-        next.is_some_and(|part| part.contains('='))
-    });
-    let mut start = 0;
-    let parts = joints.chain([(text.len(), "")]).map(move |(at, word)| {
-        let part = &text[start..at];
-        start = at + word.len();
-        part
-    });
-    parts.filter(|part| !part.is_empty())
 }
 
 /// Filters messages, and sends the hits and the progress to a browser.
@@ -112,11 +110,13 @@ struct SearchSink {
     total: Option<i64>,
     /// The next offset in each partition that has been read from.
     offsets: BTreeMap<i32, i64>,
-    unsent_hits: Vec<Value>,
-    found: usize,
+    /// The newest hits since the last report, by their time, partition and offset.
+    unsent_hits: BTreeMap<(i64, i32, i64), StoredMessage>,
     skipped: usize,
     /// The messages on which the condition on a field could not be tested.
     not_json: usize,
+    /// The messages that lack a field of the conditions.
+    without_field: usize,
     /// The last note of the consumer, or the error that ended it.
     note: String,
     reported_at: Instant,
@@ -139,9 +139,17 @@ impl SearchSink {
             .resume
             .split(',')
             .filter_map(|pair| pair.split_once(':'));
-        self.offsets = pairs
-            .filter_map(|(partition, offset)| partition.parse().ok().zip(offset.parse().ok()))
-            .collect();
+        let from = self.query.start_position()?;
+        if self.query.follow {
+            // After a lost connection, a partition that had no message must not begin anew.
+            self.offsets = find_offsets(client, topic, from).await;
+        }
+        self.offsets.extend(pairs.filter_map(|(partition, offset)| {
+            partition
+                .parse::<i32>()
+                .ok()
+                .zip(offset.parse::<i64>().ok())
+        }));
         let partitions = topic
             .partitions
             .iter()
@@ -150,7 +158,7 @@ impl SearchSink {
         let options = ConsumerOptions {
             topic: topic.name.clone(),
             partitions: PartitionSelection::Resumed(partitions.collect()),
-            from: self.query.start_position()?,
+            from,
             is_following: self.query.follow,
             timeout: PARTITION_TIMEOUT,
             stop: StopSignal::default(),
@@ -159,17 +167,24 @@ impl SearchSink {
         result.map_err(|problem| [vec![problem.cause], problem.log].concat().join("; "))
     }
 
-    /// Whether a search has the 100 hits that one page shows; never while it follows a topic.
+    /// Whether a search has the 100 hits that one page shows; never if it keeps the newest.
     fn is_page_full(&self) -> bool {
-        !self.query.follow && self.found >= MAX_HITS
+        !self.query.follow && !self.query.wants_newest() && self.query.found >= MAX_HITS
     }
 
     /// Takes the unsent hits, and renders them with the progress as a server-sent event; the last
     /// one with `ending`.
     fn take_report(&mut self, ending: Option<&'static str>) -> Event {
+        // The newest messages are only known at the end, so such a search can only begin again.
+        let wants_newest = self.query.wants_newest();
+        let hits = match ending {
+            None if wants_newest => BTreeMap::new(),
+            _ => std::mem::take(&mut self.unsent_hits),
+        };
         let offsets: Vec<String> = self
             .offsets
             .iter()
+            .filter(|_| !wants_newest)
             .map(|(partition, offset)| format!("{partition}:{offset}"))
             .collect();
 
@@ -177,12 +192,14 @@ impl SearchSink {
             ending,
             topic => self.query.topic.clone(),
             is_following => self.query.follow,
-            hits => std::mem::take(&mut self.unsent_hits),
+            wants_newest,
+            hits => Value::from_iter(hits.values().map(message_values)),
             read => self.query.read,
             total => self.total,
-            found => self.found,
+            found => self.query.found,
             skipped => self.skipped,
             not_json => self.not_json,
+            without_field => self.without_field,
             note => self.note.clone(),
             resume => offsets.join(","),
         };
@@ -196,18 +213,24 @@ impl SearchSink {
 }
 
 impl MessageSink for SearchSink {
-    /// A followed topic can have more hits between two reports than are shown. They are counted as
-    /// skipped.
+    /// A followed topic can have more hits between two reports than are shown. The oldest are
+    /// counted as skipped.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.query.read += 1;
         self.offsets.insert(message.partition, message.offset + 1);
         let verdict = self.filter.judge_message(&message.content);
         self.not_json += usize::from(verdict == FilterVerdict::NotJson);
+        self.without_field += usize::from(verdict == FilterVerdict::WithoutField);
         if verdict == FilterVerdict::Match {
-            self.found += 1;
-            if self.unsent_hits.len() < MAX_HITS {
-                self.unsent_hits.push(message_values(message));
-            } else {
+            self.query.found += 1;
+            let order = (
+                message.content.timestamp_ms,
+                message.partition,
+                message.offset,
+            );
+            self.unsent_hits.insert(order, message.clone());
+            if self.unsent_hits.len() > MAX_HITS {
+                self.unsent_hits.pop_first();
                 self.skipped += 1;
             }
         }
@@ -239,17 +262,22 @@ impl MessageSink for SearchSink {
 
 fn message_values(message: &StoredMessage) -> Value {
     let content = &message.content;
-    let headers = content.headers.iter().take(10).map(|(name, value)| {
-        format!(
-            "{}={}",
-            escape_prefix(name, 100),
-            escape_prefix(value.as_deref().unwrap_or_default(), 200)
-        )
-    });
+    let headers = content
+        .headers
+        .iter()
+        .take(MAX_HEADERS)
+        .map(|(name, value)| {
+            format!(
+                "{}={}",
+                escape_prefix(name, 100),
+                escape_prefix(value.as_deref().unwrap_or_default(), 200)
+            )
+        });
     context! {
         partition => message.partition,
         offset => message.offset,
-        time => content.timestamp_ms / 1000,
+        time_ms => content.timestamp_ms,
+        more_headers => content.headers.len().saturating_sub(MAX_HEADERS),
         key => content.key.as_ref().map(|key| escape_prefix(key, 200)),
         value => content.value.as_ref().map(|value| {
             let json = (value.len() <= MAX_VALUE_BYTES).then(|| lay_out_json(value)).flatten();
@@ -290,10 +318,10 @@ pub(super) async fn stream_search(
         query,
         filter: MessageFilter::default(),
         offsets: BTreeMap::new(),
-        unsent_hits: Vec::new(),
-        found: 0,
+        unsent_hits: BTreeMap::new(),
         skipped: 0,
         not_json: 0,
+        without_field: 0,
         note: String::new(),
         reported_at: Instant::now(),
     };
@@ -389,19 +417,4 @@ pub(super) async fn download_message(
         ),
     ];
     Ok((headers, message.content.value.unwrap_or_default()).into_response())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn conditions_are_split_only_before_another_field() {
-        let parts = split_conditions("shop=fish and chips and city=lyon");
-        assert_eq!(
-            parts.collect::<Vec<_>>(),
-            ["shop=fish and chips", "city=lyon"]
-        );
-        assert_eq!(split_conditions("").count(), 0);
-    }
 }

@@ -28,6 +28,7 @@ mod operator_connection;
 mod page_renderer;
 mod page_values;
 mod pages;
+mod partition_offsets;
 mod peers;
 mod routes;
 mod sender_state;

@@ -20,7 +20,6 @@ use super::access::{Permission, find_cookie};
 use super::action_form::ActionChoices;
 use super::banner::status_values;
 use super::cluster_state::ClusterState;
-use super::message_search::split_conditions;
 use super::page_renderer::render_template;
 use super::page_values::{
     broker_host_values, connector_values, draw_live_diagram, group_values, host_values,
@@ -64,9 +63,7 @@ pub(super) fn chart_of_query(query: &QueryParameters) -> Option<ChartSpec> {
         topic: text("name"),
         value: text("value"),
         by: text("by"),
-        conditions: split_conditions(&text("where"))
-            .map(str::to_owned)
-            .collect(),
+        conditions: Vec::from_iter(Some(text("where")).filter(|text| !text.trim().is_empty())),
         window_s: window_s.unwrap_or(ChartSpec::DEFAULT_WINDOW_S),
     };
     (!spec.value.is_empty()).then_some(spec)
@@ -119,6 +116,7 @@ impl PageRequest {
         let guard = &self.dashboard.guard;
         let values = context! {
             layout,
+            time_zone => sdtd_traffic::name_time_zone(),
             page => self.page,
             query => Serde(&self.query),
             cluster => self.dashboard.cluster.clone(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
+use axum::extract::rejection::FormRejection;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Form, Query, Request, State};
 use axum::http::header::{self, HeaderName};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -25,7 +26,7 @@ use sdtd_monitor::format_metrics;
 use crate::report::print_note;
 
 use super::access::{HttpRefusal, Permission};
-use super::action_form::{ActionChoices, ActionForm};
+use super::action_form::{ActionChoices, ActionForm, MAX_FORM_BYTES, TOO_LARGE};
 use super::assets::{SCRIPTS, STYLES, join_web_files};
 use super::connections::{MAX_REQUEST_PART_BYTES, serve_connections};
 use super::log_lines::send_log_lines;
@@ -103,7 +104,11 @@ fn build_route_table() -> Vec<RouteEntry> {
         ("/metrics", Permission::Read, get(send_metrics)),
         ("/search", Permission::Messages, get(stream_search)),
         ("/message", Permission::Messages, get(download_message)),
-        ("/start-action", Permission::Actions, post(start_action)),
+        (
+            "/start-action",
+            Permission::Actions,
+            post(start_action).layer(DefaultBodyLimit::max(MAX_FORM_BYTES)),
+        ),
         ("/answer-action", Permission::Actions, post(answer_action)),
         (
             "/interrupt-action",
@@ -359,8 +364,15 @@ async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginF
 /// Responds with 403 on a host, 400 for an unknown name, and 409 if another action runs.
 async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
-    Form(form): Form<ActionForm>,
+    form: Result<Form<ActionForm>, FormRejection>,
 ) -> Response {
+    let form = match form {
+        Ok(Form(form)) => form,
+        Err(rejection) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
+            return (rejection.status(), TOO_LARGE).into_response();
+        }
+        Err(rejection) => return rejection.into_response(),
+    };
     let Some(operator) = &dashboard.operator else {
         return StatusCode::FORBIDDEN.into_response();
     };

@@ -16,9 +16,9 @@ use sdtd_driver::messaging::{
 use sdtd_model::StopSignal;
 use sdtd_traffic::ChartFields;
 
-use super::message_search::PARTITION_TIMEOUT;
 use super::page_renderer::render_template;
 use super::pages::QueryParameters;
+use super::partition_offsets::PARTITION_TIMEOUT;
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 

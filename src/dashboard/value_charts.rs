@@ -36,9 +36,14 @@ struct ChartView {
 impl ChartView {
     /// Returns the points that the page lacks, and the text on what the chart leaves out.
     fn take_update(&mut self, dashboard: &Arc<Dashboard>, language: PageLanguage) -> Json {
-        let mut update =
-            json!({ "now": now_ms() / 1000, "window": self.spec.window_s, "lines": {} });
         let mut values = context! { spec => Serde(&self.spec), most_lines => MAX_LINES };
+        let mut update = json!({
+            // As the page has it, so that the page can tell whether this is its chart.
+            "spec": values.get_attr("spec").unwrap_or_default().to_string(),
+            "now": now_ms() / 1000,
+            "window": self.spec.window_s,
+            "lines": {},
+        });
 
         match open_feed(dashboard, &self.spec) {
             Err(problem) => values = context! { problem, ..values },
@@ -47,6 +52,7 @@ impl ChartView {
                     .shown
                     .take()
                     .filter(|(shown_feed, _)| Arc::ptr_eq(shown_feed, &feed));
+                update["is_whole"] = shown.is_none().into();
                 let state = feed.lock();
                 let chart = &state.chart;
                 let lines = chart.points_since(shown.map_or(0, |(_, read)| read));
@@ -74,26 +80,25 @@ pub(super) async fn stream_charts(
     headers: HeaderMap,
 ) -> Response {
     let language = PageLanguage::of_request(&headers);
-    let specs = match chart_of_query(&query) {
-        Some(spec) => vec![spec],
-        None => dashboard.current_state().charts().to_vec(),
-    };
-    let views: Vec<_> = specs
-        .into_iter()
-        .map(|spec| ChartView { spec, shown: None })
-        .collect();
+    let asked = chart_of_query(&query);
 
     let mut timer = tokio::time::interval(UPDATE_INTERVAL);
     timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     let updates = stream::unfold(
-        (dashboard, views, timer),
-        move |(dashboard, mut views, mut timer)| async move {
+        (dashboard, asked, Vec::<ChartView>::new(), timer),
+        move |(dashboard, asked, mut views, mut timer)| async move {
             timer.tick().await;
+            let state = dashboard.current_state();
+            let specs = asked.as_ref().map_or(state.charts(), std::slice::from_ref);
+            if !views.iter().map(|view| &view.spec).eq(specs) {
+                let specs = specs.iter().cloned();
+                views = specs.map(|spec| ChartView { spec, shown: None }).collect();
+            }
             let updates = views
                 .iter_mut()
                 .map(|view| view.take_update(&dashboard, language));
             let event = Event::default().data(Json::from_iter(updates).to_string());
-            Some((event, (dashboard, views, timer)))
+            Some((event, (dashboard, asked, views, timer)))
         },
     );
     Sse::new(updates.map(Ok::<_, Infallible>))

@@ -36,6 +36,8 @@ struct PrintCounts {
     skipped: usize,
     /// The messages on which `--where` could not be tested.
     not_json: usize,
+    /// The messages that lack a field of `--where`.
+    without_field: usize,
 }
 
 /// Filters messages, prints them to standard output, and says on standard error how many it
@@ -83,10 +85,15 @@ impl MessagePrinter {
             shown,
             skipped,
             not_json,
+            without_field,
         } = self.counts;
         if not_json > 0 {
             let messages = count_noun(not_json, "message");
             print_note(&format!("--where could not search {messages}: not JSON"));
+        }
+        if shown == 0 && without_field > 0 {
+            let messages = count_noun(without_field, "message");
+            print_note(&format!("a field of --where is missing in {messages}"));
         }
         let read = count_noun(read, "message");
         if skipped > 0 {
@@ -135,6 +142,7 @@ impl MessageSink for MessagePrinter {
         self.counts.read += 1;
         let verdict = self.options.filter.judge_message(&message.content);
         self.counts.not_json += usize::from(verdict == FilterVerdict::NotJson);
+        self.counts.without_field += usize::from(verdict == FilterVerdict::WithoutField);
         if verdict != FilterVerdict::Match {
             return ControlFlow::Continue(());
         }

@@ -221,7 +221,7 @@ fn show_hostile_messages(cluster: &mut WatchedCluster) {
     .unwrap();
     let commands =
         "sdtd topics create hostile --partitions 1 --config max.message.bytes=6000000 --yes
-        sdtd produce hostile --file hostile";
+        sdtd produce hostile --raw --file hostile";
     run_with_timeout(&mut cluster.cli.shell(commands), 120).assert_success();
 
     let browser = &mut cluster.browser;

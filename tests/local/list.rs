@@ -60,6 +60,7 @@ pub const TESTS: &[ClusterTest] = cluster_tests!["local", OnThisMachine;
     Long: jobs::looking::looking_starts_no_java_program "connect dashboard flink kafka postgresql spark",
     Long: load_balancer::zeppelin_has_one_active_server_and_fails_over "haproxy zeppelin",
     Long: load_balancer::clients_notice_neither_a_dead_member_nor_a_reload "haproxy tests/fixtures/services",
+    Long: message_pages::files_arrive_as_they_were_meant_and_pages_show_what_is_there "kafka zookeeper dashboard",
     Long: messages::produce_consume_and_groups_agree_with_other_clients "kafka zookeeper docs/guides/consumer-groups.md docs/guides/messages.md",
     Long: reassignment::replicas_move_between_brokers "kafka zookeeper",
     Long: reassignment::replicas_move_between_brokers_of_other_versions "kafka zookeeper",

@@ -33,17 +33,17 @@ impl<'a> ClusterShell<'a> {
         self.cli.shell(&format!("{}\n{script}", self.prelude))
     }
 
-    fn run(&self, script: &str) -> CommandOutput {
+    pub fn run(&self, script: &str) -> CommandOutput {
         run_with_timeout(&mut self.command(script), 120)
     }
 
-    fn start(&self, script: &str) -> RunningCommand {
+    pub fn start(&self, script: &str) -> RunningCommand {
         // A script's background jobs ignore SIGINT. A JVM that inherits this can't be interrupted.
         let script = format!("exec env --default-signal=INT {script}");
         RunningCommand::start(&mut self.command(&script))
     }
 
-    fn output(&self, script: &str) -> String {
+    pub fn output(&self, script: &str) -> String {
         self.run(script).assert_success().stdout
     }
 

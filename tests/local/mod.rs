@@ -15,6 +15,7 @@ mod in_effect;
 mod jobs;
 pub mod list;
 mod load_balancer;
+mod message_pages;
 mod messages;
 mod own_work;
 mod quickstart;

@@ -8,6 +8,7 @@ use include_dir::{Dir, DirEntry, include_dir};
 use tracing::debug;
 
 use sdtd_model::id::ServiceName;
+use sdtd_model::text_input::decode_bytes;
 
 use crate::catalog_error::CatalogError;
 
@@ -124,7 +125,12 @@ fn read_text_file(path: &Path) -> io::Result<Option<String>> {
     if fs::metadata(path)?.len() > MAX_TEXT_BYTES {
         return Ok(None);
     }
-    Ok(String::from_utf8(fs::read(path)?).ok())
+    // Only descriptors, drills and templates are read as text. Other files reach hosts unchanged.
+    let bytes = match path.extension().and_then(|ending| ending.to_str()) {
+        Some("yaml" | "j2") => decode_bytes(&fs::read(path)?),
+        _ => fs::read(path)?,
+    };
+    Ok(String::from_utf8(bytes).ok())
 }
 
 /// Returns the entries sorted, so that the first error is the same on every machine.

@@ -15,9 +15,11 @@ use sdtd_catalog::Catalog;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ClusterName;
 use sdtd_model::security::SecurityPhase;
+use sdtd_model::text_input::{NotUtf8, read_small_text};
 
 use crate::diagnostics::finding::{Finding, Findings};
 use crate::diagnostics::missing_space::explain_missing_space;
+use crate::diagnostics::pasted_text::explain_pasted_text;
 use crate::model::cluster::Cluster;
 use crate::model::security::SecuritySwitch;
 use crate::read::reader::{InventoryReader, ReadContext, describe_value};
@@ -26,6 +28,7 @@ use crate::read::{
     services, topics, user_code,
 };
 use crate::rules::cluster::check_rules;
+use crate::rules::size_limits::find_oversized_section;
 use crate::schema::keys;
 use crate::yaml::tree::{self, SourceSpan, YamlNode, YamlValue};
 use crate::yaml::variables::{self, InventoryVariables, ReferencePolicy};
@@ -95,16 +98,15 @@ pub fn load_inventory(
         path: path.to_owned(),
         source,
     };
-    let bytes = match text {
-        Some(text) => text.as_bytes().to_vec(),
-        None => sdtd_packages::read_small_file(path).map_err(read_error)?,
+    let text = match text.map_or_else(|| read_small_text(path), |text| Ok(text.to_owned())) {
+        Ok(text) => text,
+        Err(error) => match error.downcast::<NotUtf8>() {
+            Ok(error) => return Err(InventoryError::Findings(invalid_utf8(path, &error))),
+            Err(error) => return Err(read_error(error)),
+        },
     };
     let absolute_path = std::path::absolute(path).map_err(read_error)?;
     let folder = absolute_path.parent().unwrap_or(&absolute_path);
-    let text = match String::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) => return Err(InventoryError::Findings(invalid_utf8(path, &error))),
-    };
 
     let context = ReadContext {
         catalog,
@@ -137,11 +139,11 @@ fn findings_to_show(path: &Path, text: &str, findings: Vec<Finding>) -> Findings
     Findings::new(path, &program_variables::star_out_secrets(text), findings)
 }
 
-fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
-    let valid_length = error.utf8_error().valid_up_to();
-    let text = String::from_utf8_lossy(error.as_bytes()).into_owned();
+fn invalid_utf8(path: &Path, error: &NotUtf8) -> Findings {
+    let valid_length = error.0.utf8_error().valid_up_to();
+    let text = String::from_utf8_lossy(error.0.as_bytes()).into_owned();
     let before = &text[..text.floor_char_boundary(valid_length)];
-    let line = before.matches('\n').count() + 1;
+    let line = error.line();
     let col = before
         .rsplit('\n')
         .next()
@@ -188,7 +190,7 @@ fn check_with_inputs(
         for finding in &mut findings {
             explain_missing_space(finding, text);
         }
-        findings
+        explain_pasted_text(findings, text)
     })
 }
 
@@ -198,13 +200,22 @@ fn read_inventory(
     inputs: &mut LocalInputs,
 ) -> Result<(Cluster, Vec<Finding>), Vec<Finding>> {
     let (mut root, mut findings) = tree::parse_yaml(text).map_err(|finding| vec![*finding])?;
-    let yaml_findings = findings.len();
+    if let Some(finding) = find_oversized_section(&root) {
+        return Err(vec![finding]);
+    }
+    // These sections only hold anchors. Their values are checked where an alias uses them.
+    if let YamlValue::Map(sections) = &mut root.value {
+        sections.retain(|section| section.key != "x" && !section.key.starts_with("x-"));
+    }
 
     inputs.variables = substitute_in_sections(&mut root, context, &mut findings);
-    let bad_variables: Vec<SourceSpan> = findings[yaml_findings..]
-        .iter()
-        .map(|finding| finding.span)
-        .collect();
+    let of_values = findings.iter().filter(|finding| {
+        !matches!(
+            finding.code,
+            ErrorCode::DuplicateEntry | ErrorCode::InvalidYaml
+        )
+    });
+    let bad_values: Vec<SourceSpan> = of_values.map(|finding| finding.span).collect();
 
     // From here on, apps are services like any other: in the tree, and in the catalog.
     let mut reader = InventoryReader::new(*context, Vec::new());
@@ -231,8 +242,8 @@ fn read_inventory(
         later_findings.extend(check_rules_with_all_ports(cluster, &root, &catalog));
     }
 
-    // A value with a missing variable is reported once, not again as an invalid value.
-    later_findings.retain(|finding| !bad_variables.contains(&finding.span));
+    // A value with a missing variable or wrong quotes is reported once, not again as invalid.
+    later_findings.retain(|finding| !bad_values.contains(&finding.span));
     findings.extend(later_findings);
 
     let sorted = Findings::new(Path::new(""), "", findings);
@@ -263,8 +274,6 @@ fn substitute_in_sections(
     };
     for section in sections {
         let references = match section.key.as_str() {
-            // `x` only holds anchors. Their values are checked where an alias uses them.
-            "x" => continue,
             "connectors" => ReferencePolicy::Keep,
             "jobs" => {
                 jobs::prepare_variables(&mut section.node);

@@ -78,6 +78,15 @@ impl ChartSpec {
     pub const WINDOWS_S: std::ops::RangeInclusive<u64> = 60..=30 * crate::units::DAY;
 }
 
+/// Returns the bytes of a job's file as its engine gets them: SQL as UTF-8, others unchanged.
+#[must_use]
+pub fn decode_job_program(kind: &str, bytes: Vec<u8>) -> Vec<u8> {
+    match kind {
+        "sql" => crate::text_input::decode_bytes(&bytes),
+        _ => bytes,
+    }
+}
+
 /// A user's program that a service keeps running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredJob {

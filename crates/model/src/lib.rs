@@ -7,6 +7,7 @@
 //! | events of a run | [`event`], [`event_sink`], [`StopSignal`] |
 //! | errors and retries | [`error_code`], [`retry`] |
 //! | text for users | [`units`], [`text_for_people`], [`secret`] |
+//! | text from users | [`text_input`] |
 //! | text for services | [`mod@format`] |
 //! | transport for drivers | [`dialer`] |
 //! | the operator's machine | [`OperatorSystem`] |
@@ -31,13 +32,14 @@ pub mod secret;
 pub mod security;
 pub mod syntax;
 pub mod text_for_people;
+pub mod text_input;
 pub mod units;
 
 pub use clock::{unix_time_ms, unix_time_seconds};
 pub use deadline::{Deadline, StopSignal, WaitEnd};
 pub use desired_resources::{
     ChartSpec, DesiredConnector, DesiredJob, DesiredTopic, JobDefinition, JobFolder,
-    LOW_REPLICATION_FACTOR, MIN_ISR, job_secret_setting,
+    LOW_REPLICATION_FACTOR, MIN_ISR, decode_job_program, job_secret_setting,
 };
 pub use operator_system::{OperatorProgram, OperatorSystem};
 pub use outside_address::OutsideAddress;

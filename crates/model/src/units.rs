@@ -64,6 +64,11 @@ pub fn parse_size(text: &str, base: SizeBase) -> Result<u64, UnitError> {
         return Err(UnitError::NotASize);
     }
 
+    // French writes `o` for octet: `2 Go`.
+    if let Some(prefix) = text.strip_suffix('o') {
+        text = format!("{prefix}b");
+    }
+
     // For bytesize, only a unit with an `i` is binary.
     let prefix = text.strip_suffix('b').unwrap_or(&text);
     if base == SizeBase::Binary && prefix.ends_with(['k', 'm', 'g', 't', 'p', 'e']) {

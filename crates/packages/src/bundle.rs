@@ -17,13 +17,14 @@ use sha2::{Digest as _, Sha256};
 use tracing::debug;
 
 use sdtd_model::digest::{sha256_hex, to_hex};
+use sdtd_model::text_input::read_small_text;
 
 use super::bundle_entry::BundleEntry;
 use super::cache_files::{lock_cache_file, run_blocking, with_ending};
 use super::user_package::UserPackage;
 use super::{
     CpuArchitecture, PackageArchive, PackageError, PackageProgress, PackageRequest,
-    ProgressListener, archive_writer, read_small_text,
+    ProgressListener, archive_writer,
 };
 
 /// The manifest's file name. A folder with such a file is an unpacked bundle.

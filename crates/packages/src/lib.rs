@@ -53,7 +53,6 @@ mod pip_requirement;
 mod remote_file;
 mod request;
 mod retry;
-mod small_file;
 #[cfg(test)]
 mod tests;
 mod user_folder;
@@ -77,7 +76,6 @@ pub use request::{
     ArchivePart, GoProgram, PackageRequest, PackageSource, PipDistribution, WheelSet,
 };
 pub use sdtd_model::id::CpuArchitecture;
-pub use small_file::{read_small_file, read_small_text};
 pub use wheels::{
     CodePolicy, DEFAULT_PYTHON, HostPlatform, RequirementsLockError, lock_requirements,
     without_requirements,

@@ -8,6 +8,8 @@ use std::fmt;
 use pep508_rs::pep440_rs::{Version, VersionSpecifiers};
 use pep508_rs::{MarkerTree, PackageName};
 
+use sdtd_model::text_input::LookAlike;
+
 /// The maximum number of parentheses in a marker, since its parser is recursive.
 const MAX_PARENTHESES: usize = 100;
 
@@ -65,6 +67,36 @@ impl IndexRequirement {
         let hashes = self.hashes.join(" --hash=");
         (!hashes.is_empty()).then(|| format!("{}=={version} --hash={hashes}\n", self.name))
     }
+}
+
+/// Returns the cause and the help if a line is no requirement, but a small correction makes it one.
+pub(crate) fn explain_mistyped_line(line: &str) -> Option<(String, String)> {
+    if IndexRequirement::parse(line).is_some() {
+        return None;
+    }
+    let mut plain = String::new();
+    for character in line.chars() {
+        match LookAlike::of(character) {
+            Some(odd) => plain += odd.plain,
+            None => plain.push(character),
+        }
+    }
+
+    let plain = plain.trim().trim_start_matches("pip install ");
+    let slips = [
+        ("", ""),
+        ("=>", ">="),
+        ("=<", "<="),
+        ("=", "=="),
+        (" ", "=="),
+    ];
+    let mut corrections = slips
+        .into_iter()
+        .map(|(typed, meant)| plain.replacen(typed, meant, 1));
+    let meant = corrections.find(|line| IndexRequirement::parse(line).is_some())?;
+    let reason = LookAlike::find_in(line).map_or(String::new(), |odd| format!(": it has {odd}"));
+    let cause = format!("`{}` is not a requirement{reason}", line.escape_debug());
+    Some((cause, format!("write `{meant}`")))
 }
 
 /// Writes the requirement without its hashes, to be resolved.

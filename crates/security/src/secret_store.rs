@@ -5,7 +5,7 @@
 //! 3. What was saved is read back, since a key that is lost can't be made again.
 //! 4. No message here quotes what was read. That includes the errors of the YAML parser.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -16,6 +16,7 @@ use tracing::debug;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::security::SecretsSource;
+use sdtd_model::text_input::{LookAlike, decode_bytes, read_small_text};
 
 use crate::git_protection::{exclude_file, is_tracked};
 use crate::secrets::ClusterSecrets;
@@ -23,8 +24,6 @@ use crate::secrets::ClusterSecrets;
 const FILE_HEADER: &str = "# The secrets of a cluster. Back this file up, and keep it out of git. \
                     sdtd rewrites it, without your comments.\n";
 const MIN_PASSWORD_LENGTH: usize = 8;
-/// The maximum size of a secrets file, in bytes.
-const MAX_FILE_BYTES: u64 = 8 << 20;
 
 /// Keeps this process and its children from writing core files, which would contain secrets.
 pub fn forbid_core_files() {
@@ -123,7 +122,7 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
         SecretsSource::File(path) if matches!(path.try_exists(), Ok(false)) => Ok(String::new()),
         SecretsSource::File(path) => {
             check_file_is_private(source, path)?;
-            read_file(path)
+            read_small_text(path)
         }
         SecretsSource::Command { read, folder, .. } => run_shell_command(read, folder, ""),
     };
@@ -132,11 +131,8 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
 
     let secrets: Option<ClusterSecrets> = serde_yaml::from_str(&text).map_err(|error| {
         let line = error.location().map_or(1, |location| location.line());
-        secrets_problem(
-            source,
-            format!("line {line} is not valid"),
-            "write YAML with quoted texts by name under `passwords:` and `variables:`",
-        )
+        let (cause, help) = explain_invalid_line(&text, line.try_into().unwrap_or(usize::MAX));
+        secrets_problem(source, cause, &help)
     })?;
     let secrets = secrets.unwrap_or_default();
 
@@ -154,13 +150,26 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
     Ok(secrets)
 }
 
-fn read_file(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path)?;
-    if file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
-        return Err(io::Error::other("the file is larger than 8 MiB"));
-    }
-    String::from_utf8(bytes).map_err(|_| io::Error::other("the file has no text"))
+/// Returns the cause and the help for a line that the parser refuses, without quoting it.
+fn explain_invalid_line(text: &str, number: usize) -> (String, String) {
+    let line = text
+        .lines()
+        .nth(number.saturating_sub(1))
+        .unwrap_or_default();
+    let name = line.split_once('=').map(|(name, _)| name);
+    let (reason, help) = if let Some(odd) = LookAlike::find_in(line) {
+        (format!("has {odd}"), odd.advice())
+    } else if line.trim_start_matches(' ').starts_with('\t') {
+        let help = "YAML is indented with spaces: replace the tab";
+        ("is indented with a tab".to_owned(), help.to_owned())
+    } else if name.is_some_and(|name| !name.contains(':')) {
+        let help = "write a line `variables:`, and below it `  NAME: \"value\"`";
+        ("has the form `NAME=value`".to_owned(), help.to_owned())
+    } else {
+        let help = "write YAML with quoted texts by name under `passwords:` and `variables:`";
+        ("is not valid".to_owned(), help.to_owned())
+    };
+    (format!("line {number} {reason}"), help)
 }
 
 /// Clients don't agree on how SCRAM encodes other characters (SASLprep, RFC 4013), and kcat drops
@@ -246,7 +255,8 @@ fn run_shell_command(command: &str, folder: &Path, input: &str) -> io::Result<St
     }
     // A command that fails early also breaks the pipe, and its status says more than that.
     written.transpose()?;
-    String::from_utf8(output.stdout).map_err(|_| io::Error::other("the command prints no text"))
+    String::from_utf8(decode_bytes(&output.stdout))
+        .map_err(|_| io::Error::other("the command prints no text"))
 }
 
 fn split_path(path: &Path) -> (&Path, &str) {

@@ -1,26 +1,14 @@
-//! Reads the messages of `sdtd produce` from lines or samples. Everything before a malformed line
-//! is sent, nothing after.
+//! Turns the lines or samples of `sdtd produce` into messages, and gives each its partition.
 
-use std::io::{BufRead, BufReader, Read};
+use std::ops::ControlFlow;
 
 use sdtd_driver::messaging::QueuedMessage;
-use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
+use crate::line_source::{LineEvent, LineFault, LineFormat, LineSource};
 use crate::message_feeder::MessageFeeder;
-use crate::message_text::{MessageFormat, ParsedMessage};
+use crate::message_text::ParsedMessage;
 use crate::samples::SampleKind;
-
-/// The longest line of input in bytes.
-const MAX_LINE_BYTES: u64 = 100 << 20;
-
-/// An open file or the standard input, with its name for error messages.
-pub struct LineSource {
-    /// The name of the source in error messages.
-    pub name: String,
-    /// The reader for the source's lines.
-    pub reader: Box<dyn Read + Send>,
-}
 
 /// How the partition of a new message is chosen.
 #[derive(Debug, Clone, Copy)]
@@ -40,10 +28,8 @@ pub enum PartitionChoice {
 pub struct MessageInput {
     /// Paces the messages and hands them over.
     pub feeder: MessageFeeder,
-    /// The format in which input lines are parsed into messages.
-    pub format: MessageFormat,
-    /// The separator between key and value in a line of text or hex.
-    pub key_separator: Option<String>,
+    /// How input lines are parsed into messages.
+    pub format: LineFormat,
     /// How partitions are chosen.
     pub partition: PartitionChoice,
     /// How many more messages may be sent.
@@ -79,55 +65,26 @@ impl MessageInput {
     }
 
     fn feed_source(&mut self, source: LineSource) -> Result<(), Problem> {
-        let mut reader = BufReader::with_capacity(64 << 10, source.reader);
-        let mut line = Vec::new();
-        let mut number = 0_u64;
-        while self.wants_more() {
-            // Flush first: the next read may block on interactive input.
-            if !reader.buffer().contains(&b'\n') {
-                self.feeder.flush();
+        source.read(&self.format.clone(), &mut |event| {
+            match event {
+                LineEvent::Pause => self.feeder.flush(),
+                LineEvent::Line(line) => self
+                    .queue_line_when_due(line)
+                    .map_err(LineFault::Malformed)?,
             }
-
-            line.clear();
-            number += 1;
-            let sent = match reader
-                .by_ref()
-                .take(MAX_LINE_BYTES)
-                .read_until(b'\n', &mut line)
-            {
-                Ok(0) => break,
-                Ok(length) if length as u64 == MAX_LINE_BYTES => {
-                    Err("it is longer than 100 MiB".to_owned())
-                }
-                Ok(_) => self.queue_line_when_due(&line),
-                Err(error) => Err(error.to_string()),
-            };
-            if let Err(cause) = sent {
-                let cause = format!("{}, line {number}: {cause}", source.name);
-                let help = format!(
-                    "correct it and send the rest (`tail -n +{number}`); `--format text` sends lines as they are"
-                );
-                return Err(Problem::new(ErrorCode::MalformedMessage, cause).with_help(help));
-            }
-        }
-        Ok(())
+            Ok(if self.wants_more() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            })
+        })
     }
 
     /// Parses a line and queues its message when it is due. The error says why the line is
-    /// malformed. An empty line of JSON is skipped.
+    /// malformed.
     fn queue_line_when_due(&mut self, line: &[u8]) -> Result<(), String> {
-        let line = line
-            .strip_suffix(b"\r\n")
-            .or(line.strip_suffix(b"\n"))
-            .unwrap_or(line);
-        if line.is_empty() && self.format == MessageFormat::Json {
-            return Ok(());
-        }
-
         self.feeder.wait_until_due();
-        let message = self
-            .format
-            .parse_message_line(line, self.key_separator.as_deref())?;
+        let message = self.format.parse(line)?;
         if let (PartitionChoice::FromLine { partition_count }, Some(partition)) =
             (self.partition, message.partition)
             && !usize::try_from(partition).is_ok_and(|index| index < partition_count)

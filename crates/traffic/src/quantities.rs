@@ -87,6 +87,15 @@ pub fn format_local_time(timestamp_ms: i64) -> String {
     }
 }
 
+/// Returns the time zone of [`format_local_time`]: its name, or else its offset, as in `+01:00`.
+#[must_use]
+pub fn name_time_zone() -> String {
+    let offset = || ZonedDateTime::now().strftime("%:z").to_string();
+    TimeZone::system()
+        .iana_name()
+        .map_or_else(offset, str::to_owned)
+}
+
 /// Formats a fraction as a rounded percentage, such as `98%`.
 #[must_use]
 pub fn format_percent(fraction: f64) -> String {

@@ -13,7 +13,7 @@ use serde_json::Value;
 use sdtd_driver::messaging::MessageContent;
 use sdtd_model::ChartSpec;
 
-use crate::message_filter::{FieldCondition, find_field};
+use crate::field_conditions::{FieldConditions, find_field};
 
 /// The maximum number of lines in a chart. More colors can't be told apart.
 pub const MAX_LINES: usize = 10;
@@ -62,7 +62,7 @@ struct Point {
 #[derive(Debug)]
 pub struct ValueChart {
     spec: ChartSpec,
-    conditions: Vec<FieldCondition>,
+    conditions: Vec<FieldConditions>,
     /// The points of each line, by the start of their interval in seconds since 1970.
     lines: BTreeMap<String, BTreeMap<i64, Point>>,
     /// How many messages the chart has read and left out so far.
@@ -74,7 +74,7 @@ impl ValueChart {
     ///
     /// # Errors
     /// A usage hint, if a condition is malformed.
-    pub fn new(spec: ChartSpec) -> Result<Self, &'static str> {
+    pub fn new(spec: ChartSpec) -> Result<Self, String> {
         let conditions = spec.conditions.iter().map(|text| text.parse());
         Ok(Self {
             conditions: conditions.collect::<Result<_, _>>()?,
@@ -146,7 +146,7 @@ impl ValueChart {
         if !self
             .conditions
             .iter()
-            .all(|condition| condition.holds_for(&document))
+            .all(|condition| condition.hold_for(&document))
         {
             counts.filtered += 1;
             return None;

@@ -17,6 +17,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::secret_parts;
 use sdtd_model::security::SecretsSource;
+use sdtd_model::text_input::read_small_text;
 use sdtd_plan::{PlanInput, secrets_to_mask};
 use sdtd_run::InventoryCopy;
 use sdtd_run::fleet::assign_local_roots;
@@ -26,6 +27,7 @@ use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::report::{self, Output};
 
+use super::environment::text_variables;
 use super::last_inventory::find_inventory;
 use super::local_hosts::check_local_hosts;
 use super::trust::FolderTrust;
@@ -117,9 +119,9 @@ fn open_for(
     let mut catalog = load_catalog(global)?;
     let path = find_inventory(inventory, &dirs)?;
 
-    let mut env: InventoryVariables = std::env::vars().collect();
+    let mut env: InventoryVariables = text_variables().collect();
     // A pipe can be read only once. The loader reports a file that can't be read.
-    let first_text = sdtd_packages::read_small_text(&path).ok();
+    let first_text = read_small_text(&path).ok();
     let written = first_text.as_deref().unwrap_or_default();
     let absolute_path = std::path::absolute(&path).unwrap_or_default();
     let context = ReadContext {

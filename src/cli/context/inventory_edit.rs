@@ -12,6 +12,7 @@ use sdtd_catalog::Catalog;
 use sdtd_inventory::edit::set_scalar;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::text_input::read_small_text;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -42,7 +43,7 @@ impl InventoryEdit {
             .path
             .canonicalize()
             .unwrap_or_else(|_| self.path.clone());
-        if !sdtd_packages::read_small_text(&target).is_ok_and(|now| now == self.before) {
+        if !read_small_text(&target).is_ok_and(|now| now == self.before) {
             let cause = format!("{path} has changed since it was read, so it was not edited");
             let help = "run the same command again";
             return Err(CommandFailure::new(

@@ -3,6 +3,7 @@
 //! [`live_cluster`]. Nothing here knows a particular command.
 
 pub mod change;
+pub mod environment;
 pub mod host_selection;
 pub mod inventory;
 pub mod inventory_edit;

@@ -12,6 +12,8 @@ use sdtd_security::{SecretStore, sudo_password_needs_mask};
 use crate::cli::args::global::GlobalArgs;
 use crate::report::{self, TerminalScreen};
 
+use super::environment::text_variables;
+
 /// The maximum number of hosts that the password prompt lists.
 const MAX_NAMED_HOSTS: usize = 5;
 
@@ -19,7 +21,7 @@ const MAX_NAMED_HOSTS: usize = 5;
 /// over the secrets. There are none with `--ask-sudo-password`.
 pub fn stored_passwords(global: &GlobalArgs, store: &SecretStore) -> Variables {
     let mut variables = store.secrets().variables.clone();
-    variables.extend(std::env::vars().filter(|(_, value)| !value.is_empty()));
+    variables.extend(text_variables().filter(|(_, value)| !value.is_empty()));
     variables.retain(|name, _| is_password_variable(name));
     report::hide_secrets(
         variables

@@ -3,15 +3,19 @@
 (() => {
   /** The maximum and minimum time span of the charts, in seconds. */
   const [MAX_SPAN_S, MIN_SPAN_S] = [900, 120];
-  /** The maximum number of message rows that the page keeps. */
+  /** The maximum number of message rows that the page keeps; `search-report.html` says so. */
   const MAX_ROWS = 500;
   /** The milliseconds without an update after which the page says that it is out of date. */
   const STALE_AFTER_MS = 5000;
+  /** The milliseconds after which a search connects again. */
+  const RETRY_MS = 2000;
   /** The milliseconds within which a form is not sent again. */
   const DOUBLE_CLICK_MS = 800;
 
   const root = document.documentElement;
   const page = document.body.dataset.page;
+  /** The server's time zone, in which it writes the tables and reads the forms. */
+  const { timeZone } = root.dataset;
   const byId = (id) => document.getElementById(id);
 
   /** Sends a form to the server, with the header that proves that this script sent it. */
@@ -98,9 +102,9 @@
     return `${number} ${["", "k", "M", "G"][power]}${root.lang === "fr" ? "o" : "B"}${notation ? "" : "/s"}`;
   }
 
-  /** Formats seconds since 1970 as a local time. */
+  /** Formats seconds since 1970 as a time of day. */
   function formatTime(seconds) {
-    return new Date(seconds * 1000).toLocaleTimeString(root.lang, { hourCycle: "h23" });
+    return new Date(seconds * 1000).toLocaleTimeString(root.lang, { hourCycle: "h23", timeZone });
   }
 
   /** Draws a vertical line for each run, restart and election. Many of them would hide the curve, and become ticks at the top. */
@@ -179,12 +183,14 @@
 
   /** The number of colors for lines that the style sheet has. */
   const LINE_COLORS = 10;
+  /** The digits of an axis's label. Its value is computed, so further ones would be rounding errors. */
+  const TICK_DIGITS = 15;
   let valueCharts = [];
   let values;
 
-  /** Formats a value of a message with the digits that tell it from its neighbors. */
-  function formatNumber(value) {
-    return value?.toLocaleString(root.lang, { maximumSignificantDigits: 8 }) ?? "–";
+  /** Formats a value of a message with all its digits, or else with at most `digits`. */
+  function formatNumber(value, digits = 21) {
+    return value?.toLocaleString(root.lang, { maximumSignificantDigits: digits }) ?? "–";
   }
 
   /** Writes each line's value at the pointer, or its newest one, into the legend. */
@@ -201,20 +207,21 @@
     const target = figure.querySelector(".plot");
     const axis = { stroke: () => themeColor("faint"), ticks: { show: false }, font: "12px system-ui, sans-serif", gap: 6 };
     const formatTick = (time, step) => {
-      if (step >= 86400) return new Date(time * 1000).toLocaleDateString(root.lang, { day: "numeric", month: "short" });
+      if (step >= 86400) return new Date(time * 1000).toLocaleDateString(root.lang, { day: "numeric", month: "short", timeZone });
       return formatTime(time).slice(0, step < 60 ? 8 : 5);
     };
     const options = {
       width: target.clientWidth,
       height: target.clientHeight,
       padding: [10, 28, 0, 0],
+      tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), timeZone),
       legend: { show: false },
       cursor: { y: false, drag: { x: false, y: false } },
       // If the data cover less than the window, stretch them over the full width.
       scales: { x: { range: (_, first) => [Math.max(chart.now - chart.window, Math.min(first ?? 0, chart.now - 60)), chart.now] } },
       axes: [
         { ...axis, size: 32, gap: 11, space: 80, grid: { show: false }, values: (_, times, __, ___, step) => times.map((time) => formatTick(time, step)) },
-        { ...axis, size: (_, texts) => 16 + 7 * Math.max(3, ...(texts ?? []).map((text) => text.length)), grid: { stroke: () => themeColor("line"), width: 1 }, values: (_, ticks) => ticks.map(formatNumber) },
+        { ...axis, size: (_, texts) => 16 + 7 * Math.max(3, ...(texts ?? []).map((text) => text.length)), grid: { stroke: () => themeColor("line"), width: 1 }, values: (_, ticks) => ticks.map((tick) => formatNumber(tick, TICK_DIGITS)) },
       ],
       series: [{}, ...[...lines.values()].map(({ color, points }) => ({
         stroke: () => themeColor(`line-${color}`),
@@ -248,6 +255,7 @@
         hasOtherLines = true;
       }
       const { points } = lines.get(name);
+      if (update.is_whole) points.clear();
       for (const [time, value] of added) points.set(time, value);
       for (const time of points.keys()) if (time < update.now - update.window - 1) points.delete(time);
     }
@@ -275,8 +283,9 @@
     values = new EventSource(`chart-values.events${location.search}`);
     values.onmessage = (event) => {
       const all = JSON.parse(event.data);
-      // A deploy has changed the charts of the inventory.
-      if (all.length && all.length !== valueCharts.length) return location.reload();
+      // The charts of the inventory have changed.
+      const isSame = all.length === valueCharts.length && all.every((update, index) => update.spec === valueCharts[index].figure.dataset.spec);
+      if (all.length && !isSame) return void (values.close(), location.reload());
       all.forEach((update, index) => updateValueChart(valueCharts[index], update));
     };
   }
@@ -339,31 +348,47 @@
     }
   }
 
-  /** Runs the search in the page's URL, and shows its hits and how far it has read. */
+  /** Adds hits to the table, in the order of their time. */
+  function addHits(hits, isNewestFirst) {
+    const rows = document.querySelector("#hits tbody");
+    const sorted = [...rows.children, ...hits].sort(({ dataset: a }, { dataset: b }) => a.time - b.time || a.offset - b.offset).slice(-MAX_ROWS);
+    rows.replaceChildren(...(isNewestFirst ? sorted.reverse() : sorted));
+  }
+
+  /** Returns the parameters of the page's search, to go on after its last report with these of its counts. */
+  function resumeSearch(...counts) {
+    const [parameters, progress] = [new URLSearchParams(location.search), byId("search-progress").dataset];
+    if (progress.resume) for (const name of ["resume", ...counts]) parameters.set(name, progress[name]);
+    return parameters;
+  }
+
+  /** Runs the search in the page's URL, and shows its hits and how far it has read. It goes on after a lost connection. */
   function searchMessages() {
-    const parameters = new URLSearchParams(location.search);
-    const [rows, search] = [document.querySelector("#hits tbody"), new EventSource(`search${location.search}`)];
+    const search = new EventSource(`search?${resumeSearch("read", "found")}`);
+    let retry;
     const stop = () => {
       search.close();
-      byId("stop-search").hidden = true;
+      clearTimeout(retry);
+      byId("stop-search").hidden = byId("search-lost").hidden = true;
       byId("resume-search").hidden = byId("search-progress").dataset.ending === "complete";
     };
     const showReport = (event) => {
       const report = parseHtml(event.data);
-      const hits = [...report.querySelectorAll("tr")];
-      if (parameters.has("follow")) rows.prepend(...hits.reverse());
-      else rows.append(...hits);
-      while (rows.children.length > MAX_ROWS) rows.lastElementChild.remove();
-      byId("search-progress").replaceWith(report.firstElementChild);
+      const [progress, hits] = [report.firstElementChild, report.querySelectorAll("tr")];
+      if (hits.length) addHits(hits, progress.dataset.newestFirst === "1");
+      byId("search-progress").replaceWith(progress);
+      byId("search-lost").hidden = true;
       if (event.type === "end") stop();
     };
     for (const type of ["progress", "end"]) search.addEventListener(type, showReport);
-    search.onerror = byId("stop-search").onclick = stop;
-    byId("resume-search").onclick = () => {
-      const { resume, read } = byId("search-progress").dataset;
-      if (read) for (const [name, value] of Object.entries({ resume, read })) parameters.set(name, value);
-      location.search = parameters;
+    // By itself, EventSource would begin the search again, and repeat its hits.
+    search.onerror = () => {
+      search.close();
+      byId("search-lost").hidden = false;
+      retry = setTimeout(searchMessages, RETRY_MS);
     };
+    byId("stop-search").onclick = stop;
+    byId("resume-search").onclick = () => (location.search = resumeSearch("read"));
   }
 
   const sentAt = new WeakMap();
@@ -376,11 +401,12 @@
     // The second half of a double click would be refused, since the first has done the work.
     if (Date.now() - (sentAt.get(form) ?? 0) < DOUBLE_CLICK_MS) return;
     sentAt.set(form, Date.now());
-    const response = await postForm(form.getAttribute("action"), new FormData(form, event.submitter));
-    if (response.ok && page !== "actions") return location.assign("actions");
-    byId("refusal").textContent = await response.text();
-    byId("refusal").hidden = response.ok;
-    if (!response.ok) byId("refusal").scrollIntoView({ block: "nearest" });
+    const response = await postForm(form.getAttribute("action"), new FormData(form, event.submitter)).catch(() => null);
+    if (response?.ok && page !== "actions") return location.assign("actions");
+    const refusal = byId("refusal");
+    refusal.textContent = (response?.status !== 401 && (await response?.text())) || refusal.dataset.lost;
+    refusal.hidden = response?.ok === true;
+    if (!refusal.hidden) refusal.scrollIntoView({ block: "nearest" });
   }
 
   /** Remembers a choice for a year; the server reads it when it renders a page. */

@@ -5,5 +5,6 @@
 pub(crate) mod finding;
 pub(crate) mod missing_space;
 pub mod nearest;
+pub(crate) mod pasted_text;
 pub(crate) mod source_span;
 pub(crate) mod version_hint;

@@ -8,6 +8,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use sdtd_catalog::app_definition::AppRoute;
+use sdtd_model::text_input::read_small_text;
 
 use super::reader::{InventoryReader, describe_value};
 use crate::diagnostics::nearest::quote_for_message;
@@ -82,7 +83,7 @@ fn read_certificate(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option
     for item in node.as_list() {
         let path = reader.read_path(item, "`certificate`")?;
         files.extend(path.canonicalize());
-        match sdtd_packages::read_small_text(&path) {
+        match read_small_text(&path) {
             Ok(text) => pem.extend(pem_lines(&text).map(|line| format!("{line}\n"))),
             Err(error) => {
                 let cause = format!("{} can't be read: {error}", describe_value(item));

@@ -321,7 +321,12 @@ impl AppReader<'_, '_> {
     }
 
     fn is_static(&self) -> bool {
-        self.entry.node.find_path(&["static"]).and_then(scalar_text) == Some("true")
+        self.entry
+            .node
+            .find_path(&["static"])
+            .and_then(scalar_text)
+            .and_then(super::reader::parse_switch)
+            == Some(true)
     }
 
     fn report_missing_or_conflicting_keys(&mut self, instances: usize) {

@@ -81,7 +81,7 @@ fn read_chart(
             ChartKey::Where => {
                 for condition in reader.map_entries(node, "`where`") {
                     let value = reader.read_text(&condition.node, "the value of a field");
-                    let text = value.map(|value| format!("{}={value}", condition.key));
+                    let text = value.map(|value| write_condition(&condition.key, value));
                     chart.conditions.extend(text);
                 }
             }
@@ -106,4 +106,14 @@ fn read_chart(
 fn read_field_name(reader: &mut InventoryReader<'_>, field: &MapEntry) -> String {
     let name = reader.read_nonempty_text(&field.node, &quote_for_message(&field.key));
     name.unwrap_or_default().to_owned()
+}
+
+/// Writes `FIELD=VALUE`. A value that could be read as more than one is put in quotes.
+fn write_condition(field: &str, value: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "._-+:/@".contains(c);
+    if value.chars().all(is_plain) {
+        format!("{field}={value}")
+    } else {
+        format!("{field}={}", serde_json::Value::from(value))
+    }
 }

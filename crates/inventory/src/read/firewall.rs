@@ -6,7 +6,7 @@ use ipnet::IpNet;
 
 use sdtd_model::error_code::ErrorCode;
 
-use super::reader::{InventoryReader, describe_value};
+use super::reader::{InventoryReader, describe_value, parse_switch};
 use crate::diagnostics::finding::Finding;
 use crate::model::cluster::{HostConnection, HostMap, ServiceMap};
 use crate::model::firewall::Firewall;
@@ -33,8 +33,10 @@ pub(crate) fn read_firewall(
     };
 
     let firewall = match &entry.node.value {
-        YamlValue::Scalar(scalar) if scalar.text == "off" => return None,
-        YamlValue::Scalar(scalar) if scalar.text == "on" => Firewall::default(),
+        YamlValue::Scalar(scalar) if parse_switch(&scalar.text) == Some(false) => return None,
+        YamlValue::Scalar(scalar) if parse_switch(&scalar.text) == Some(true) => {
+            Firewall::default()
+        }
         YamlValue::Scalar(_) | YamlValue::Seq(_) => {
             let cause = format!("`firewall` cannot be {}", describe_value(&entry.node));
             let help = "write `on`, `off`, or `{ allow: [192.168.1.20] }` with the addresses of \

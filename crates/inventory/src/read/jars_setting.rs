@@ -6,7 +6,8 @@ use std::path::Path;
 
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_packages::{JarLockFile, JarRoots, read_small_text};
+use sdtd_model::text_input::read_small_text;
+use sdtd_packages::{JarLockFile, JarRoots};
 
 use super::folder_setting::{add_folder_to_service, read_folder};
 use super::reader::InventoryReader;

@@ -315,7 +315,8 @@ fn read_program(
         );
         return reader.refuse_value(node, cause, &help);
     }
-    match super::process_options::read_bytes(&file) {
+    let bytes = super::process_options::read_bytes(&file);
+    match bytes.map(|bytes| sdtd_model::decode_job_program(&file_kind(&file), bytes)) {
         Ok(bytes) if bytes.is_empty() => {
             let cause = format!("{} is empty", file.display());
             reader.refuse_value(node, cause, "write the job's program into it")

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::LoginName;
+use sdtd_model::text_input::read_small_text;
 
 use super::process_options::check_variable_name;
 use super::reader::{InventoryReader, describe_value};
@@ -148,7 +149,7 @@ fn read_secret_file(
 
     let path = reader.read_path(file, "`file`")?;
     reader.secret_sources.extend(path.canonicalize());
-    match sdtd_packages::read_small_text(&path) {
+    match read_small_text(&path) {
         Ok(text) => Some(text.trim_end_matches(['\r', '\n']).to_owned()),
         Err(error) => {
             let cause = format!("{} can't be read: {error}", describe_value(file));

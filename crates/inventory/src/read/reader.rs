@@ -252,21 +252,11 @@ impl<'a> InventoryReader<'a> {
     }
 
     pub(crate) fn read_boolean(&mut self, node: &YamlNode, what: &str) -> Option<bool> {
-        match self.read_text(node, what)? {
-            "true" => Some(true),
-            "false" => Some(false),
-            _ => {
-                let cause = format!(
-                    "{what} must be `true` or `false`, not {}",
-                    describe_value(node)
-                );
-                self.add_finding(
-                    Finding::error(ErrorCode::InvalidValue, node.span, cause)
-                        .with_help("write `true` or `false`"),
-                );
-                None
-            }
-        }
+        parse_switch(self.read_text(node, what)?).or_else(|| {
+            let value = describe_value(node);
+            let cause = format!("{what} must be `true` or `false`, not {value}");
+            self.refuse_value(node, cause, "write `true` or `false`")
+        })
     }
 
     /// Reads a size such as `256M`, and returns it in MiB. Reports a size that is invalid or
@@ -380,6 +370,15 @@ impl<'a> InventoryReader<'a> {
             expects_map: node.value != YamlValue::Null,
             ..wrong_type_error(node, what, "a map").with_help(help)
         });
+    }
+}
+
+/// Parses the words that YAML 1.1 has for a boolean, in either case.
+pub(crate) fn parse_switch(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "on" | "yes" => Some(true),
+        "false" | "off" | "no" => Some(false),
+        _ => None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use sdtd_model::id::ServiceName;
-use sdtd_packages::{read_small_text, without_requirements};
+use sdtd_model::text_input::read_small_text;
+use sdtd_packages::without_requirements;
 
 use super::program_variables::scalar_text;
 use super::reader::InventoryReader;

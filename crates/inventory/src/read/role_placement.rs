@@ -10,6 +10,9 @@ use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
 use crate::model::cluster::{HostMap, RolePlacement};
 use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
+/// The maximum count of a role. The numbers of a role's instances have three digits.
+const MAX_INSTANCES: usize = 999;
+
 /// The limits on the number of a role's instances.
 #[derive(Clone, Copy)]
 pub(super) struct PlacementLimits<'a> {
@@ -230,6 +233,13 @@ pub fn placement_problem(
         return Some((
             cause,
             format!("write `{name}: {fits}`, or add hosts{several}"),
+        ));
+    }
+
+    if n > MAX_INSTANCES {
+        return Some((
+            format!("`{name}` is {n}, and a role can have {MAX_INSTANCES} instances at most"),
+            format!("write `{name}: {MAX_INSTANCES}` or less"),
         ));
     }
 

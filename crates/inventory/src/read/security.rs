@@ -9,7 +9,7 @@ use sdtd_model::security::SecretsSource;
 use sdtd_model::units::DAY;
 
 use super::config::matches_key_pattern;
-use super::reader::{InventoryReader, ReadContext, describe_value};
+use super::reader::{InventoryReader, ReadContext, describe_value, parse_switch};
 use super::users::{add_service_logins, read_logins};
 use crate::diagnostics::finding::Finding;
 use crate::model::cluster::{Service, ServiceMap};
@@ -80,10 +80,13 @@ fn read_switch(reader: &mut InventoryReader<'_>, root: &YamlNode) -> SecuritySwi
     let Some(entry) = root.entry("security") else {
         return SecuritySwitch::Unset;
     };
-    match reader.read_text(&entry.node, "`security`") {
-        Some("on") => SecuritySwitch::On,
-        Some("off") => SecuritySwitch::Off,
-        Some(_) => {
+    match reader
+        .read_text(&entry.node, "`security`")
+        .map(parse_switch)
+    {
+        Some(Some(true)) => SecuritySwitch::On,
+        Some(Some(false)) => SecuritySwitch::Off,
+        Some(None) => {
             let cause = format!("`security` cannot be {}", describe_value(&entry.node));
             reader.add_finding(
                 Finding::error(ErrorCode::InvalidValue, entry.node.span, cause)

@@ -8,5 +8,6 @@ mod endpoint_ports;
 mod memory;
 mod outside_addresses;
 mod placed_role;
+pub(crate) mod size_limits;
 mod unit_names;
 mod upstream_keys;

@@ -19,6 +19,7 @@ use super::service_options::{
 pub fn inventory_schema(catalog: &Catalog) -> Json {
     let mut top = object_schema(TOP_LEVEL, &["cluster", "hosts"], catalog);
     top["anyOf"] = json!([{ "required": ["services"] }, { "required": ["apps"] }]);
+    top["patternProperties"] = json!({ "^x-": true });
     top["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     top["title"] = json!("An inventory of sdtd");
     top["description"] = json!("The hosts of a cluster, and the services to run on them.");

@@ -272,7 +272,7 @@ pub(crate) const TOP_LEVEL: &[InventoryKey] = &[
     inventory_key(
         "x",
         InventoryKeyType::Anything,
-        "Ignored: a place for YAML anchors that are used elsewhere.",
+        "Ignored: a place for YAML anchors that are used elsewhere. So is any key that begins with `x-`.",
     ),
 ];
 

@@ -38,14 +38,25 @@ pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> 
         block_nesting_limit: MAX_DEPTH,
     };
     let mut builder = TreeBuilder::default();
+    let mut separator = SourceSpan::default();
     for next in Parser::new_from_str_with_options(text, options) {
         let (event, span) = next.map_err(|error| syntax_error(text, &error))?;
         let span = SourceSpan::new(span);
         match event {
-            Event::DocumentStart { .. } if builder.has_root() => {
+            Event::DocumentStart { .. } => separator = span,
+            // A last line `---` begins a document that has nothing.
+            Event::Scalar { value, style, .. }
+                if builder.has_root()
+                    && scalar_value(value.to_string(), style) == YamlValue::Null => {}
+            Event::Scalar { .. }
+            | Event::SequenceStart { .. }
+            | Event::MappingStart { .. }
+            | Event::Alias { .. }
+                if builder.has_root() =>
+            {
                 let cause = "a second document begins here";
                 let help = "an inventory is one document: remove the `---` and what follows, or use two files";
-                let finding = Finding::error(ErrorCode::InvalidYaml, span, cause);
+                let finding = Finding::error(ErrorCode::InvalidYaml, separator, cause);
                 return Err(finding.with_help(help).into());
             }
             Event::Scalar {

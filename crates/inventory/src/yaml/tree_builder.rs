@@ -74,6 +74,7 @@ impl TreeBuilder {
             return Ok(());
         }
 
+        self.reject_typographic_quotes(&value, span);
         let size = match &value {
             YamlValue::Scalar(scalar) => 1 + scalar.text.len() / BYTES_PER_NODE,
             _ => 1,
@@ -187,6 +188,20 @@ impl TreeBuilder {
             borrowed: false,
         });
         (root, self.findings)
+    }
+
+    /// YAML takes them for a part of the value, so that a service would silently get them.
+    fn reject_typographic_quotes(&mut self, value: &YamlValue, span: SourceSpan) {
+        const QUOTES: [char; 5] = ['“', '”', '„', '‘', '’'];
+        if let YamlValue::Scalar(scalar) = value
+            && !scalar.quoted
+            && scalar.text.starts_with(QUOTES)
+            && scalar.text.ends_with(QUOTES)
+        {
+            let cause = "this value is in typographic quotes, which would be a part of it";
+            let finding = Finding::error(ErrorCode::InvalidValue, span, cause);
+            self.findings.push(finding.with_help("use plain quotes"));
+        }
     }
 
     fn map_awaiting_key(&mut self) -> Option<&mut OpenNode> {

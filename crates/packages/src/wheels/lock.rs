@@ -18,12 +18,13 @@ use sha2::{Digest, Sha256};
 use tracing::debug;
 
 use sdtd_model::digest::to_hex;
+use sdtd_model::text_input::read_small_text;
 
 use super::uv::{PackageFile, ResolveError, ResolveObstacle, ResolvedPackage, Uv};
 use super::{HostPlatform, logical_lines};
+use crate::PackageError;
 use crate::pip::run_pip;
-use crate::pip_requirement::IndexRequirement;
-use crate::{PackageError, read_small_file, read_small_text};
+use crate::pip_requirement::{IndexRequirement, explain_mistyped_line};
 
 /// The folder beside the requirements that has the user's own wheels, and those built here.
 const WHEELS_FOLDER: &str = "wheels";
@@ -118,6 +119,15 @@ pub async fn lock_requirements(
             ..Project::default()
         }
     };
+
+    let mistakes = project.dependencies.iter().filter_map(|line| {
+        let (cause, help) = explain_mistyped_line(line)?;
+        Some(RequirementFault { cause, help })
+    });
+    let mistakes: Vec<_> = mistakes.collect();
+    if !mistakes.is_empty() {
+        return Err(RequirementsLockError::Requirements(mistakes));
+    }
 
     let empty_folder;
     let mut work = folder;
@@ -545,13 +555,6 @@ fn read_project(file: &Path, uv_lock: Option<&Path>) -> Result<Project, PackageE
     Ok(project)
 }
 
-/// Reads UTF-8, or the UTF-16 that `pip freeze >` writes in PowerShell.
 fn read_text(file: &Path) -> Result<String, PackageError> {
-    let bytes = read_small_file(file).map_err(PackageError::io(file))?;
-    let Some(wide) = bytes.strip_prefix(&[0xff, 0xfe]) else {
-        return Ok(String::from_utf8_lossy(&bytes).replace('\u{feff}', ""));
-    };
-    let (pairs, _) = wide.as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(u16::from_le_bytes).collect();
-    Ok(String::from_utf16_lossy(&units))
+    read_small_text(file).map_err(PackageError::io(file))
 }

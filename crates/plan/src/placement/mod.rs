@@ -321,10 +321,12 @@ impl InstancePlacer<'_> {
         let key = role_ref.to_string();
         let first = rule.first_number(&self.cluster.services[&role_ref.service].settings);
 
+        let mut is_exhausted = false;
         for (_, number) in placed.iter_mut().filter(|(_, number)| number.is_none()) {
             let highest = self.done.numbers.get(&key);
             let next = highest.map_or(first, |highest| highest + 1);
-            if next > rule.last {
+            if next > rule.last && !is_exhausted {
+                is_exhausted = true;
                 let cause = format!(
                     "{key} has no free instance number left: the highest is {}",
                     rule.last

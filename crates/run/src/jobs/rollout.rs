@@ -547,7 +547,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
 }
 
 fn read_program(job: &DesiredJob) -> io::Result<Vec<u8>> {
-    let bytes = std::fs::read(&job.file)?;
+    let bytes = sdtd_model::decode_job_program(&job.definition.kind, std::fs::read(&job.file)?);
     require_unchanged(&to_hex(&Sha256::digest(&bytes)), &job.definition.sha256)?;
     Ok(bytes)
 }

@@ -20,15 +20,15 @@ use sdtd_model::id::LoginName;
 use sdtd_monitor::{BrokerHosts, count_blocked_partitions};
 use sdtd_run::Observed;
 use sdtd_traffic::{
-    LineSource, MessageFeeder, MessageFormat, MessageInput, PartitionChoice, SampleKind,
-    format_size, parse_duration,
+    LineFormat, LineSource, MessageFeeder, MessageFormat, MessageInput, PartitionChoice,
+    SampleKind, format_size, parse_duration,
 };
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryOption;
 use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::run::CommandRun;
-use crate::cli::error::{CommandResult, usage_error};
+use crate::cli::error::{CommandError, CommandResult, usage_error};
 use crate::cli::output::print_text;
 use crate::report::{StatusLine, count_noun, print_note, standard_output};
 
@@ -62,6 +62,9 @@ pub struct ProduceArgs {
     /// What a line is; text, or with --json a line that `sdtd consume --json` has printed.
     #[arg(long)]
     format: Option<MessageFormat>,
+    /// Send the bytes of each line as they are: also empty lines, and what is not UTF-8 text.
+    #[arg(long, conflicts_with_all = ["format", "sample"])]
+    raw: bool,
     /// In text and hex, take what stands before this separator as the key; \t is a tab.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     key_separator: Option<String>,
@@ -80,30 +83,35 @@ pub struct ProduceArgs {
 }
 
 impl ProduceArgs {
-    /// Opens all files up front, so that a missing file fails before anything is sent.
-    fn open_sources(&self) -> anyhow::Result<Vec<LineSource>> {
+    /// Opens and checks all files up front, so that a faulty one fails before anything is sent.
+    fn open_sources(&self, global: &GlobalArgs) -> Result<Vec<LineSource>, CommandError> {
         let mut sources = Vec::new();
         for path in &self.file {
-            let file = std::fs::File::open(path)
-                .with_context(|| format!("can't read {}", path.display()))?;
-            sources.push(LineSource {
-                name: path.display().to_string(),
-                reader: Box::new(file),
-            });
+            let source = LineSource::open_file(path);
+            sources.push(source.with_context(|| format!("can't read {}", path.display()))?);
         }
         if !self.messages.is_empty() {
-            sources.push(LineSource {
-                name: "the arguments".to_owned(),
-                reader: Box::new(std::io::Cursor::new(self.messages.join("\n") + "\n")),
-            });
+            sources.push(LineSource::of_arguments(&self.messages));
         }
-        if sources.is_empty() {
-            sources.push(LineSource {
-                name: "standard input".to_owned(),
-                reader: Box::new(std::io::stdin()),
-            });
+        if sources.is_empty() && self.sample.is_none() {
+            sources.push(LineSource::open_standard_input().context("can't read standard input")?);
+        }
+
+        for source in &mut sources {
+            let checked =
+                source.check_ahead(&self.line_format(global), self.count.unwrap_or(u64::MAX));
+            checked.map_err(|problem| problem.with_log(vec!["nothing was sent".to_owned()]))?;
         }
         Ok(sources)
+    }
+
+    fn line_format(&self, global: &GlobalArgs) -> LineFormat {
+        let separator = self.key_separator.as_ref();
+        LineFormat {
+            format: global.message_format(self.format.or(self.raw.then_some(MessageFormat::Text))),
+            key_separator: separator.map(|text| text.replace("\\t", "\t")),
+            is_raw: self.raw,
+        }
     }
 
     fn create_input(
@@ -117,11 +125,7 @@ impl ProduceArgs {
             .or(self.is_endless().then_some(DEFAULT_SAMPLE_RATE));
         MessageInput {
             feeder: MessageFeeder::new(sender, rate.map(f64::from)),
-            format: global.message_format(self.format),
-            key_separator: self
-                .key_separator
-                .as_ref()
-                .map(|text| text.replace("\\t", "\t")),
+            format: self.line_format(global),
             partition: match self.partition {
                 Some(partition) => PartitionChoice::Fixed(partition),
                 None if self.keep_partitions => PartitionChoice::FromLine {
@@ -165,7 +169,7 @@ pub(crate) async fn run_produce_command(global: &GlobalArgs, args: &ProduceArgs)
         .into());
     }
 
-    let sources = args.open_sources()?;
+    let sources = args.open_sources(global)?;
     with_services(global, &inventory, "produce", async |run, observed| {
         send_messages(global, args, sources, run, observed).await
     })

@@ -12,6 +12,7 @@ use sdtd_traffic::BenchResult;
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::commands::testing::bench::RESULTS_FILE;
+use crate::cli::context::environment::text_variables;
 use crate::cli::context::inventory::open_inventory_to_look;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
@@ -38,7 +39,7 @@ pub struct SupportArgs {
 /// When the inventory is wrong or the file can't be written. Unreachable hosts are only reported.
 pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs) -> CommandResult {
     let opened = open_inventory_to_look(global, &args.inventory)?;
-    let env = std::env::vars().collect();
+    let env = text_variables().collect();
     let text = opened.loaded.text.clone();
     let cluster = opened.loaded.cluster.name.to_string();
     let state = opened.dirs.cluster_state_folder(&cluster);

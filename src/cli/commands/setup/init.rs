@@ -23,6 +23,7 @@ use sdtd_model::syntax::AccountName;
 
 use super::init_example::{example_names, write_example};
 use crate::cli::args::global::GlobalArgs;
+use crate::cli::context::environment::text_variables;
 use crate::cli::context::inventory::{inventory_failure, load_catalog};
 use crate::cli::context::inventory_edit::write_inventory;
 use crate::cli::context::local_hosts::require_local_hosts;
@@ -457,7 +458,7 @@ fn check_draft(
     text: &str,
     catalog: &Catalog,
 ) -> Result<Findings, CommandFailure> {
-    let env = std::env::vars().collect();
+    let env = text_variables().collect();
     let absolute_path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let context = ReadContext {
         catalog,

@@ -10,9 +10,8 @@ use crate::failure::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::CpuArchitecture;
-use sdtd_packages::{
-    CodePolicy, HostPlatform, JarRoots, RequirementsLockError, lock_requirements, read_small_text,
-};
+use sdtd_model::text_input::read_small_text;
+use sdtd_packages::{CodePolicy, HostPlatform, JarRoots, RequirementsLockError, lock_requirements};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::context::trust::ask_consent;

@@ -18,6 +18,7 @@ use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunPhase, RunSummary, SCHEMA_VERSION};
 use sdtd_model::text_for_people::group_digits;
+use sdtd_model::text_input::read_small_text;
 use sdtd_plan::HostPaths;
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_all;
@@ -148,7 +149,7 @@ fn find_drill(catalog: &Catalog, name_or_path: &str) -> Result<DrillSpec, Comman
     let path = Path::new(name_or_path);
     let is_file = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
     let read = if is_file {
-        let text = std::fs::read_to_string(path).map_err(|e| {
+        let text = read_small_text(path).map_err(|e| {
             invalid_drill_error(Problem::new(
                 ErrorCode::LocalFileFailed,
                 format!("{name_or_path}: {e}"),
