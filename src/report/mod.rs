@@ -56,7 +56,9 @@ pub use error_text::{error_explanation, error_reference};
 pub use event_formatter::Verbosity;
 pub use json::JsonReporter;
 pub use message_printer::{MessagePrinter, PrinterOptions};
-pub use output::{CapturedOutput, Output, OutputError, OutputResult, standard_output};
+pub use output::{
+    CapturedOutput, Output, OutputError, OutputResult, standard_output, wait_for_closed_pipe,
+};
 pub use passthrough::{RawMode, StandardStreams, TerminalFilter};
 pub use past_run::{PastRun, RunState, summarize_run};
 pub use plain::PlainReporter;

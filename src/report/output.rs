@@ -5,12 +5,13 @@
 //! success.
 
 use std::io::{self, IsTerminal, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use anstream::ColorChoice;
 use owo_colors::Style;
 use serde::Serialize;
 
+use sdtd_model::StopSignal;
 use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::Problem;
 
@@ -256,11 +257,22 @@ impl Output {
         match written {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 self.closed = true;
+                if self.is_stdout {
+                    STDOUT_CLOSED.cancel();
+                }
                 Ok(())
             }
             other => Ok(other?),
         }
     }
+}
+
+static STDOUT_CLOSED: LazyLock<StopSignal> = LazyLock::new(StopSignal::default);
+
+/// Waits until a write has found that nobody reads the standard output any more. A command that
+/// prints for ever ends then.
+pub async fn wait_for_closed_pipe() {
+    STDOUT_CLOSED.cancelled().await;
 }
 
 /// Returns the standard output for results. It masks only the secrets registered with

@@ -19,6 +19,7 @@ mod init;
 mod install_script;
 mod lock_requirements;
 mod native_code;
+mod ordinary_input;
 mod package_sources;
 mod report;
 mod restore_tables;

@@ -262,8 +262,9 @@ pub(crate) async fn unless_interrupted<T>(
     work: impl Future<Output = Result<T, Problem>>,
 ) -> Result<T, RunError> {
     tokio::select! {
-        result = Box::pin(work) => Ok(result?),
+        biased;
         () = session.stop.cancelled() => Err(interruption()),
+        result = Box::pin(work) => Ok(result?),
     }
 }
 

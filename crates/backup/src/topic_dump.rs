@@ -15,9 +15,9 @@ use tracing::debug;
 
 use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{ConsumerGroup, MessageSink, StoredMessage, TopicPartition};
-use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::{DesiredTopic, StopSignal};
 
 use crate::data_summary::DataSummary;
 use crate::dump_file::StoreFiles;
@@ -137,6 +137,7 @@ impl TopicStore<'_> {
             lines: Vec::new(),
             hidden: Vec::new(),
             sender,
+            stop: self.session.stop.clone(),
         };
 
         let mut consumed = self
@@ -159,6 +160,12 @@ impl TopicStore<'_> {
         let written = writing.await;
         let file = written
             .map_err(|error| Problem::new(ErrorCode::InternalError, error.to_string()))??;
+        if self.session.stop.is_cancelled() {
+            return Err(Problem::new(
+                ErrorCode::Interrupted,
+                "the run was interrupted",
+            ));
+        }
         consumed.map(|()| file)
     }
 }
@@ -257,6 +264,8 @@ struct DumpSink<'a, 'p> {
     /// The offsets that the consumer could not read because of open transactions.
     hidden: Vec<(TopicPartition, Range<i64>)>,
     sender: mpsc::Sender<Vec<u8>>,
+    /// A consumer that always has messages never yields, so nothing else could interrupt it.
+    stop: StopSignal,
 }
 
 impl MessageSink for DumpSink<'_, '_> {
@@ -274,8 +283,8 @@ impl MessageSink for DumpSink<'_, '_> {
     fn flush(&mut self) -> ControlFlow<()> {
         let lines = std::mem::take(&mut self.lines);
         match tokio::task::block_in_place(|| self.sender.blocking_send(lines)) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(_) => ControlFlow::Break(()),
+            Ok(()) if !self.stop.is_cancelled() => ControlFlow::Continue(()),
+            _ => ControlFlow::Break(()),
         }
     }
 

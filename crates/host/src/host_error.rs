@@ -64,6 +64,9 @@ pub enum HostError {
     /// The host can't store an uploaded package.
     #[error("the host can't store the data: {0}")]
     StorageFailed(String),
+    /// A command printed more than sdtd reads.
+    #[error("the command printed more than 16 MiB, and was ended")]
+    TooMuchOutput,
     /// The request timed out.
     #[error("no answer within {} s", .0.as_secs())]
     TimedOut(Duration),
@@ -81,7 +84,11 @@ impl HostError {
     pub fn is_out_of_reach(&self) -> bool {
         matches!(
             self,
-            Self::Unreachable(_) | Self::Silent(_) | Self::Lost(_) | Self::TimedOut(_)
+            Self::Unreachable(_)
+                | Self::Silent(_)
+                | Self::Lost(_)
+                | Self::TimedOut(_)
+                | Self::TooMuchOutput
         )
     }
 
@@ -99,7 +106,9 @@ impl HostError {
             Self::Sudo(_) | Self::SudoNeedsPassword { .. } | Self::SudoPasswordWrong { .. } => {
                 "no sudo"
             }
-            Self::SshMissing | Self::StorageFailed(_) | Self::Facts(_) => "unknown",
+            Self::SshMissing | Self::StorageFailed(_) | Self::TooMuchOutput | Self::Facts(_) => {
+                "unknown"
+            }
         }
     }
 
@@ -116,6 +125,7 @@ impl HostError {
             Self::SudoNeedsPassword { .. } => ErrorCode::SudoNeedsPassword,
             Self::SudoPasswordWrong { .. } => ErrorCode::SudoPasswordWrong,
             Self::Lost(_) | Self::TimedOut(_) => ErrorCode::ConnectionLost,
+            Self::TooMuchOutput => ErrorCode::HostCommandFailed,
             Self::StorageFailed(_) => ErrorCode::HostStorageFailed,
             Self::Facts(FactsError::Newer(_) | FactsError::Unreleased) => {
                 ErrorCode::HostRecordFormat
@@ -165,7 +175,7 @@ impl HostError {
                 "run the same command again: it continues where it stopped"
             }
             Self::StorageFailed(message) => return remedy_for_message(message),
-            Self::Facts(_) => return None,
+            Self::TooMuchOutput | Self::Facts(_) => return None,
         };
         Some(help.to_owned())
     }

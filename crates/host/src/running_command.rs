@@ -6,7 +6,7 @@ use std::pin::Pin;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader};
 
-use super::host_error::HostError;
+use super::host_error::{HostError, connection_lost};
 
 /// The maximum number of bytes that are read from a command's output. More indicates a fault.
 pub(super) const MAX_OUTPUT_BYTES: u64 = 16 << 20;
@@ -31,20 +31,28 @@ pub struct RunningCommand {
     pub end: BoxedExit,
 }
 
-/// Passes each line of a stream to `line`, up to [`MAX_OUTPUT_BYTES`].
+/// Passes each line of a stream to `line`. More than [`MAX_OUTPUT_BYTES`] are an error.
 pub(super) async fn read_lines(
     stream: BoxedReader,
     line: &mut (dyn FnMut(&str) + Send),
-) -> io::Result<()> {
+) -> Result<(), HostError> {
     let mut reader = BufReader::new(stream.take(MAX_OUTPUT_BYTES));
     let mut bytes = Vec::new();
-    while reader.read_until(b'\n', &mut bytes).await? > 0 {
+    while reader
+        .read_until(b'\n', &mut bytes)
+        .await
+        .map_err(connection_lost)?
+        > 0
+    {
         // Strip only the newline: a carriage return before it may be part of a file's content.
         let text = String::from_utf8_lossy(&bytes);
         line(text.strip_suffix('\n').unwrap_or(&text));
         bytes.clear();
     }
-    Ok(())
+    match reader.get_ref().limit() {
+        0 => Err(HostError::TooMuchOutput),
+        _ => Ok(()),
+    }
 }
 
 /// Reads a stream as text, up to [`MAX_OUTPUT_BYTES`].

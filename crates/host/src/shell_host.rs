@@ -602,7 +602,7 @@ impl ShellHost {
             drop(stdin);
         };
         let ((), read, stderr) = tokio::join!(write, read_lines(stdout, line), read_all(stderr));
-        read.map_err(connection_lost)?;
+        read?;
 
         let code = match end.await? {
             // `timeout -k` of the Rust coreutils 0.0.30 exits with 125 instead of 124 on a timeout.

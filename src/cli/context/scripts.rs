@@ -16,7 +16,7 @@ use sdtd_model::event::{Problem, SCHEMA_VERSION};
 use sdtd_model::id::HostName;
 
 use crate::cli::args::global::GlobalArgs;
-use crate::report::standard_output;
+use crate::report::{print_note, standard_output};
 
 use super::run::CommandRun;
 
@@ -56,6 +56,10 @@ pub struct LineFilter {
     pub last: Option<usize>,
 }
 
+/// How much a script prints at most if only its last lines are shown. It must be below the limit
+/// of any script's output.
+pub const MAX_TAIL_BYTES: usize = 15 << 20;
+
 /// The keep-alive line that the script for following a log prints regularly.
 /// When that write fails because sdtd is gone, the script ends, and so do `tail` and `journalctl`.
 pub const KEEP_ALIVE_LINE: &str = "@sdtd-alive";
@@ -76,7 +80,9 @@ pub async fn run_scripts(
         tasks.spawn(async move {
             let remote = hosts.get(&job.host)?;
             let mut last = VecDeque::new();
+            let mut bytes = 0;
             let mut handle_line = |line: &str| {
+                bytes += line.len() + 1;
                 if job
                     .shown
                     .without
@@ -105,6 +111,14 @@ pub async fn run_scripts(
                 None => ScriptEnd::Killed,
             });
 
+            if bytes >= MAX_TAIL_BYTES && job.shown.last.is_some_and(|max| last.len() < max) {
+                // The first line lacks its beginning.
+                last.pop_front();
+                let (who, count) = (&job.who, last.len());
+                print_note(&format!(
+                    "{who}: only the last {count} lines fit into 15 MiB"
+                ));
+            }
             for line in &last {
                 send_line(&sender, &job.who, line);
             }
@@ -179,6 +193,7 @@ pub async fn finish_run(
             }
             Ok(ScriptEnd::TimedOut) => format!("{who}: the command took too long"),
             Ok(ScriptEnd::Killed) => format!("{who}: the command was killed"),
+            Err(error @ HostError::TooMuchOutput) => format!("{who}: {error}"),
             Err(error) => {
                 unreachable.push((host, error));
                 continue;

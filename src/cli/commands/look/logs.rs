@@ -20,10 +20,12 @@ use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::run::begin_unlogged_run;
 use crate::cli::context::scripts::{
-    KEEP_ALIVE_LINE, LineFilter, ScriptJob, end_interrupted_run, finish_run, run_scripts,
+    KEEP_ALIVE_LINE, LineFilter, MAX_TAIL_BYTES, ScriptJob, end_interrupted_run, finish_run,
+    run_scripts,
 };
 use crate::cli::context::unreachable::fail_if_hosts_are_missing;
 use crate::cli::error::CommandResult;
+use crate::report::wait_for_closed_pipe;
 
 #[derive(Debug, Args)]
 pub struct LogsArgs {
@@ -73,7 +75,11 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
     let is_wanted = |host: &HostName| jobs.iter().any(|job| job.host == *host);
     observed.missing.retain(|(host, _)| is_wanted(host));
 
-    let ended = match run_scripts(global, &run, jobs).await? {
+    let ended = tokio::select! {
+        ended = run_scripts(global, &run, jobs) => ended?,
+        () = wait_for_closed_pipe() => Some(Vec::new()),
+    };
+    let ended = match ended {
         Some(ended) => ended,
         // Ctrl-C is the normal way to end `--follow`, so it is no error there.
         None if args.follow => Vec::new(),
@@ -113,7 +119,11 @@ fn log_job(
              while kill -0 $alive 2>/dev/null; do sleep 1; done; kill $of; fi"
         )
     } else {
-        log_tail_script(paths, member, n)
+        // The exit code is that of the script, not of `tail`.
+        format!(
+            "(exec 3>&1; exit \"$( {{ {{ (\n{}\n); echo $? >&4; }} | tail -c {MAX_TAIL_BYTES} >&3; }} 4>&1 )\")",
+            log_tail_script(paths, member, n)
+        )
     };
 
     ScriptJob {

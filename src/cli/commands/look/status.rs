@@ -19,7 +19,7 @@ use crate::cli::context::inventory::open_inventory_to_look;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_hosts_are_missing};
 use crate::cli::error::{CommandError, CommandResult};
-use crate::report::{StatusReport, standard_output};
+use crate::report::{StatusReport, standard_output, wait_for_closed_pipe};
 
 #[derive(Debug, Args)]
 pub struct StatusArgs {
@@ -60,7 +60,11 @@ pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -
         if reconnections.is_empty() {
             reconnections.spawn(connect_missing_hosts(&run.session));
         }
-        tokio::time::sleep(WATCH_INTERVAL).await;
+        tokio::select! {
+            () = tokio::time::sleep(WATCH_INTERVAL) => {}
+            () = run.session.stop.cancelled() => break result,
+            () = wait_for_closed_pipe() => break Ok(()),
+        }
         if let Some(Ok(attempt)) = reconnections.try_join_next() {
             run.session.fleet.add_returned_hosts(attempt);
         }

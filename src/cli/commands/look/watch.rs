@@ -29,7 +29,7 @@ use crate::cli::output::print_text;
 use crate::report::notification::{
     AlertNotification, AlertSender, call_heartbeat, parse_secret_url,
 };
-use crate::report::{print_failure, print_note, standard_output};
+use crate::report::{print_failure, print_note, standard_output, wait_for_closed_pipe};
 
 use super::watch_backups::BackupArgs;
 
@@ -159,6 +159,7 @@ pub(crate) async fn run_watch_command(global: &GlobalArgs, args: &WatchArgs) -> 
         _ = tokio::signal::ctrl_c() => Ok(()),
         // Once a backup has taken the lock, these signals no longer end the process by themselves.
         () = signals.receive() => Ok(()),
+        () = wait_for_closed_pipe() => Ok(()),
         result = watching => result,
     }
 }
