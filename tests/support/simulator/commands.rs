@@ -577,7 +577,14 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
 
     simulator.observer.lock().unwrap().allows_shutdown =
         simulator.accepts_outage || !matches!(words[0], "restart" | "rollback");
+    // Beside hosts that are off, one more member may go down. The observer still checks the quorum.
+    let dead_hosts = {
+        let world = simulator.world.lock().unwrap();
+        world.hosts.values().filter(|host| host.dead).count()
+    };
+    simulator.observer.lock().unwrap().max_unavailable = 1 + dead_hosts;
     let result = simulator.apply(planned).await;
+    simulator.observer.lock().unwrap().max_unavailable = 1;
     simulator.observer.lock().unwrap().allows_shutdown = false;
     match result {
         Ok(result) => summary(&result) + &lost,
