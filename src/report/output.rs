@@ -5,11 +5,14 @@
 //! success.
 
 use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd as _;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use anstream::ColorChoice;
 use owo_colors::Style;
 use serde::Serialize;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
 
 use sdtd_model::StopSignal;
 use sdtd_model::error_code::code_suffix;
@@ -269,10 +272,19 @@ impl Output {
 
 static STDOUT_CLOSED: LazyLock<StopSignal> = LazyLock::new(StopSignal::default);
 
-/// Waits until a write has found that nobody reads the standard output any more. A command that
-/// prints for ever ends then.
+/// Waits until nobody reads the standard output any more. A command that prints for ever ends then.
 pub async fn wait_for_closed_pipe() {
-    STDOUT_CLOSED.cancelled().await;
+    // Linux reports it at once. On macOS, only the next write shows it. A file can't be watched.
+    let watching = async {
+        // The checked constructor would make the pipe non-blocking for all writers.
+        let stdout =
+            pipe::Sender::from_owned_fd_unchecked(io::stdout().as_fd().try_clone_to_owned()?)?;
+        stdout.ready(Interest::ERROR).await.map(drop)
+    };
+    tokio::select! {
+        Ok(()) = watching => {}
+        () = STDOUT_CLOSED.cancelled() => {}
+    }
 }
 
 /// Returns the standard output for results. It masks only the secrets registered with

@@ -73,6 +73,7 @@ fn one_error_names_what_is_wrong_with_a_pasted_inventory() {
         (edit("  ", "\u{a0}\u{a0}"), "a no-break space (U+00A0)"),
         (edit("heap", "he\u{200b}ap"), "U+200B"),
         (edit("lz4", "“lz4”"), "typographic quote"),
+        (edit("4.4.0", "“4.4.0”"), "typographic quote"),
         (
             edit("compression.type: lz4", "cleanup.policy: compact,delete"),
             "a comma ends a value",
@@ -108,6 +109,10 @@ fn secrets_are_read_in_each_encoding_and_a_fault_is_named_without_its_value() {
         (
             &b"variables:\n\tHEAP: hidden\n"[..],
             "line 2 is indented with a tab",
+        ),
+        (
+            b"variables:\n\xc2\xa0\xc2\xa0HEAP: hidden\n",
+            "line 2 has a no-break space",
         ),
         (b"# mine\nHEAP=hidden\n", "line 2 has the form `NAME=value`"),
         (b"variables:\n  HEAP: hidden\xe9\n", "line 2 is not UTF-8"),
@@ -176,7 +181,7 @@ fn a_closed_pipe_ends_a_command_and_a_large_log_gives_its_last_lines() {
     run(&format!("seq -f %0999.0f 20000 >{log}")).assert_success();
     let tail = run("sdtd logs --lines 20000 | tail -n 1").assert_success();
     tail.assert_contains(&["0020000", "only the last 15728 lines"]);
-    run("sdtd logs --follow --lines 1000 | head -n 1").assert_success();
+    run("sdtd logs --follow --lines 1 | head -n 1").assert_success();
     run(&format!("sdtd exec cat \"$PWD/{log}\" >/dev/null"))
         .assert_code(1)
         .assert_contains(&["more than 16 MiB"]);

@@ -64,6 +64,7 @@ fn produce_saved_files(shell: &ClusterShell<'_>) {
     ] {
         shell.run(command).assert_code(1).assert_contains(&[cause]);
     }
+    shell.output("sdtd consume files --follow --from 0 | head -n 1");
     shell.output(r"printf '\377\376\n' | sdtd produce files --raw");
     shell.output(r#"kcat -b $B -C -q -e -t files >got; printf '{"a":1}\né\nb\né\nb\n\377\376\n' | cmp - got"#);
 }

@@ -3,7 +3,7 @@
 # 1. The old folder has its marker. The instance may run on it again, so a later attempt copies everything anew.
 # 2. That marker is renamed to MARKER.moved, and the new folder is empty. No instance starts; a later attempt copies anew.
 # 3. The new folder has all data.
-# shellcheck shell=sh disable=SC2016 # the inner shells have the arguments
+# shellcheck shell=sh disable=SC2016,SC2030,SC2031 # the inner shells have the arguments, and each its own SDTD_DATA
 
 move_data() { # from to marker user
   # The copy of an interrupted run may still be going on. It holds this flock until it ends.

@@ -203,19 +203,25 @@ fn read_inventory(
     if let Some(finding) = find_oversized_section(&root) {
         return Err(vec![finding]);
     }
+    // A value in wrong quotes, such as a version, would cause errors that only mislead.
+    if findings
+        .iter()
+        .any(|finding| finding.code == ErrorCode::InvalidValue)
+    {
+        return Err(findings);
+    }
+    let yaml_findings = findings.len();
+
     // These sections only hold anchors. Their values are checked where an alias uses them.
     if let YamlValue::Map(sections) = &mut root.value {
         sections.retain(|section| section.key != "x" && !section.key.starts_with("x-"));
     }
 
     inputs.variables = substitute_in_sections(&mut root, context, &mut findings);
-    let of_values = findings.iter().filter(|finding| {
-        !matches!(
-            finding.code,
-            ErrorCode::DuplicateEntry | ErrorCode::InvalidYaml
-        )
-    });
-    let bad_values: Vec<SourceSpan> = of_values.map(|finding| finding.span).collect();
+    let bad_variables: Vec<SourceSpan> = findings[yaml_findings..]
+        .iter()
+        .map(|finding| finding.span)
+        .collect();
 
     // From here on, apps are services like any other: in the tree, and in the catalog.
     let mut reader = InventoryReader::new(*context, Vec::new());
@@ -242,8 +248,8 @@ fn read_inventory(
         later_findings.extend(check_rules_with_all_ports(cluster, &root, &catalog));
     }
 
-    // A value with a missing variable or wrong quotes is reported once, not again as invalid.
-    later_findings.retain(|finding| !bad_values.contains(&finding.span));
+    // A value with a missing variable is reported once, not again as an invalid value.
+    later_findings.retain(|finding| !bad_variables.contains(&finding.span));
     findings.extend(later_findings);
 
     let sorted = Findings::new(Path::new(""), "", findings);

@@ -126,8 +126,13 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
         }
         SecretsSource::Command { read, folder, .. } => run_shell_command(read, folder, ""),
     };
-    let text =
-        text.map_err(|error| secrets_problem(source, error, "check `secrets:` in the inventory"))?;
+    let text = text.map_err(|error| {
+        let help = match error.kind() {
+            io::ErrorKind::InvalidData => "an editor can do that with \"Save as\"",
+            _ => "check `secrets:` in the inventory",
+        };
+        secrets_problem(source, error, help)
+    })?;
 
     let secrets: Option<ClusterSecrets> = serde_yaml::from_str(&text).map_err(|error| {
         let line = error.location().map_or(1, |location| location.line());
@@ -156,6 +161,15 @@ fn explain_invalid_line(text: &str, number: usize) -> (String, String) {
         .lines()
         .nth(number.saturating_sub(1))
         .unwrap_or_default();
+    // The parser blames the key above a line that is indented with no-break spaces.
+    let next = text
+        .lines()
+        .nth(number)
+        .and_then(|next| next.chars().next());
+    if let Some(odd) = next.and_then(LookAlike::of) {
+        return (format!("line {} has {odd}", number + 1), odd.advice());
+    }
+
     let name = line.split_once('=').map(|(name, _)| name);
     let (reason, help) = if let Some(odd) = LookAlike::find_in(line) {
         (format!("has {odd}"), odd.advice())

@@ -10,8 +10,8 @@ pub(crate) struct Ambiguity {
     pub help: &'static str,
 }
 
-const ARRAY_HELP: &str =
-    "for a message per element, run `jq -c '.[]' FILE | sdtd produce TOPIC`, or `jq -c .` for one";
+const ARRAY_HELP: &str = "for a message per element, run `jq -c '.[]' FILE | sdtd produce TOPIC` \
+    (jq needs UTF-8, and rounds large numbers before its version 1.7)";
 
 fn refuse(cause: &str, help: &'static str) -> Result<(), Ambiguity> {
     let cause = cause.to_owned();
@@ -35,7 +35,7 @@ pub(crate) fn judge_line(line: &[u8], is_first: bool, is_table: bool) -> Result<
         let help = "if files were joined, give each its own `--file`";
         return refuse("it begins with a byte order mark (U+FEFF)", help);
     }
-    if is_table && ends_within_quotes(text) {
+    if (is_table || text.contains("\t\"")) && ends_within_quotes(text) {
         let help = "remove the line breaks from the fields, or convert the table to JSON Lines";
         return refuse("a quoted field continues on the next line", help);
     }
@@ -45,9 +45,22 @@ pub(crate) fn judge_line(line: &[u8], is_first: bool, is_table: bool) -> Result<
     Ok(())
 }
 
-/// Judges a file's line if the file has no other.
-pub(crate) fn judge_only_line(line: &[u8]) -> Result<(), Ambiguity> {
+/// Judges a line for the case that it is the last of its file.
+pub(crate) fn judge_last_line(line: &[u8], is_first: bool) -> Result<(), Ambiguity> {
     type Record = std::collections::BTreeMap<String, IgnoredAny>;
+
+    // The decoder writes this for the odd byte at the end of UTF-16.
+    if line.ends_with("\u{fffd}".as_bytes()) {
+        let help = "if this is UTF-16, it was cut off or other text was appended: save it again";
+        return refuse("the file ends with a broken character (U+FFFD)", help);
+    }
+    if line.ends_with(b"\x1a") {
+        let help = "remove it; `copy /b` joins files without it";
+        return refuse("the file ends with Ctrl-Z (U+001A)", help);
+    }
+    if !is_first {
+        return Ok(());
+    }
     match serde_json::from_slice::<Vec<Record>>(line).map(|records| records.len()) {
         Ok(count @ 2..) => refuse(
             &format!("the file is one JSON array of {count} records"),
@@ -63,10 +76,18 @@ fn judge_signature(start: &[u8]) -> Result<(), Ambiguity> {
             "it is compressed with gzip",
             "run `gunzip -c FILE | sdtd produce TOPIC`",
         ),
-        [b'P', b'K', 3, 4, ..] => refuse(
+        [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => refuse(
             "it is a ZIP archive or a spreadsheet",
             "unpack it, or save the sheet as \"CSV UTF-8\"",
         ),
+        [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..]
+        | [0xfd, b'7', b'z', b'X', b'Z', ..]
+        | [0x28, 0xb5, 0x2f, 0xfd, ..] => {
+            refuse("it is compressed with bzip2, xz or zstd", "unpack it")
+        }
+        _ if start.starts_with(br"{\rtf") => {
+            refuse("it is rich text (RTF)", "save it as plain text")
+        }
         _ => Ok(()),
     }
 }
@@ -81,7 +102,8 @@ fn judge_first_line(text: &str) -> Result<(), Ambiguity> {
         Some('[') if is_open() => refuse("a JSON array continues on the next line", ARRAY_HELP),
         Some('{') if is_open() => refuse(
             "a JSON object continues on the next line",
-            "for a message per object, run `jq -c . FILE | sdtd produce TOPIC`",
+            "for a message per object, run `jq -c . FILE | sdtd produce TOPIC` (jq needs UTF-8, \
+             and rounds large numbers before its version 1.7)",
         ),
         _ => Ok(()),
     }

@@ -14,6 +14,8 @@ use sdtd_model::text_input::LookAlike;
 use crate::message_text::write_escaped;
 
 const FORM_HELP: &str = "write FIELD=VALUE, such as user.name=ada; only equality is tested";
+const PATH_HELP: &str =
+    "write the field alone, with dots as in tags.0=a; if this is its name, put it in double quotes";
 const QUOTES_HELP: &str =
     "only `=` and `and` are understood; if this is all one value, put it in double quotes";
 
@@ -89,6 +91,14 @@ impl FieldCondition {
             return Err(FORM_HELP.to_owned());
         }
 
+        let lower_case = path.to_ascii_lowercase();
+        let has_keyword = ["not ", "where "]
+            .iter()
+            .any(|word| lower_case.starts_with(word));
+        if strip_quotes(path).is_none() && (has_keyword || path.contains(['(', '['])) {
+            return Err(PATH_HELP.to_owned());
+        }
+
         let value = value.strip_prefix('=').unwrap_or(value).trim();
         let literal = match value.to_ascii_lowercase().as_str() {
             word @ ("true" | "false" | "null") => word.parse().ok(),
@@ -139,14 +149,25 @@ fn check_plain_value(value: &str) -> Result<&str, String> {
         return Err(format!("it has {odd}; {}", odd.advice()));
     }
 
+    if value.starts_with(['"', '\'']) {
+        return Err("its quote is not closed at the end of the value".to_owned());
+    }
+
     let lower_case = value.to_ascii_lowercase();
-    let rest = value.split_once([' ', ',', ';']).unwrap_or_default().1;
-    let is_odd = value.starts_with(['=', '<', '>', '~', '"', '\''])
+    let joints = if value.contains("://") { " " } else { " &" };
+    let rest = value
+        .split_once(|c| joints.contains(c))
+        .unwrap_or_default()
+        .1;
+    let is_odd = value.starts_with(['=', '<', '>', '~', '`'])
+        || value.contains(['|', '*', ',', ';'])
         || rest.contains(['=', '<', '>'])
-        || [" or ", "&&", "||"]
+        || [" or ", "&&", ".."]
             .iter()
-            .any(|or| lower_case.contains(or))
-        || [" or", " and"].iter().any(|end| lower_case.ends_with(end));
+            .any(|mark| lower_case.contains(mark))
+        || [" or", " and", "%"]
+            .iter()
+            .any(|end| lower_case.ends_with(end));
     if is_odd {
         return Err(QUOTES_HELP.to_owned());
     }
@@ -229,6 +250,14 @@ mod tests {
             ("city=lyon, n=4", "double quotes"),
             ("city=lyon n=4", "double quotes"),
             ("city=lyon and", "double quotes"),
+            ("city=lyon&n=4", "double quotes"),
+            ("city=lyon|paris", "double quotes"),
+            ("city=ly*", "double quotes"),
+            ("price=10..30", "double quotes"),
+            ("price=20,5", "double quotes"),
+            ("city=\"lyon", "not closed"),
+            ("not city=lyon", "the field alone"),
+            ("tags[0]=a", "tags.0=a"),
             ("city=“lyon”", "a typographic quote (U+201C)"),
             ("city=ly\u{200b}on", "U+200B"),
         ] {

@@ -74,11 +74,14 @@ pub(crate) enum LineEvent<'a> {
 }
 
 impl LineSource {
-    /// Opens a file.
+    /// Opens a file; `-` is the standard input.
     ///
     /// # Errors
     /// If it can't be opened.
     pub fn open_file(path: &Path) -> io::Result<Self> {
+        if path == "-" {
+            return Self::open_standard_input();
+        }
         Self::of_file(path.display().to_string(), File::open(path)?, path)
     }
 
@@ -126,11 +129,11 @@ impl LineSource {
         };
 
         let start = file.stream_position().map_err(unreadable)?;
-        let (mut seen, mut only_line) = (0, None);
+        let (mut seen, mut as_last_line) = (0, Ok(()));
         let mut check = |line: &[u8]| {
             seen += 1;
             if format.is_plain_text() {
-                only_line = (seen == 1).then(|| ambiguous_lines::judge_only_line(line));
+                as_last_line = ambiguous_lines::judge_last_line(line, seen == 1);
                 let found = ambiguous_lines::judge_line(line, seen == 1, is_table);
                 found.map_err(LineFault::Ambiguous)?;
             }
@@ -145,8 +148,8 @@ impl LineSource {
         });
         file.seek(io::SeekFrom::Start(start)).map_err(unreadable)?;
 
-        let read = read.and(match only_line {
-            Some(Err(ambiguity)) if seen < count => Err((1, LineFault::Ambiguous(ambiguity))),
+        let read = read.and(match as_last_line {
+            Err(ambiguity) if seen < count => Err((seen, LineFault::Ambiguous(ambiguity))),
             _ => Ok(()),
         });
         read.map_err(|(number, fault)| describe_fault(&self.name, number, fault, false))
@@ -233,7 +236,11 @@ fn read_line<'a>(
         0 => Ok(None),
         MAX_LINE_BYTES => Err(LineFault::Malformed("it is longer than 100 MiB".to_owned())),
         _ => {
-            let line = buffer.strip_suffix(b"\r\n").filter(|_| !is_raw);
+            // On Windows, Python's `csv` writes two carriage returns unless it is told not to.
+            let line = buffer
+                .strip_suffix(b"\r\r\n")
+                .or(buffer.strip_suffix(b"\r\n"));
+            let line = line.filter(|_| !is_raw);
             Ok(Some(line.or(buffer.strip_suffix(b"\n")).unwrap_or(buffer)))
         }
     }
@@ -310,6 +317,7 @@ mod tests {
             let windows = format!("\u{feff}{}\r\n \r\n", clean.replace('\n', "\r\n"));
             for saved in [
                 clean.trim_end().into(),
+                clean.replace('\n', "\r\r\n").into_bytes(),
                 windows.clone().into_bytes(),
                 windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
                 windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
@@ -339,6 +347,11 @@ mod tests {
                 "line 3: a quoted field",
             ),
             ("a.jsonl.gz", b"\x1f\x8b\x08\0\0\0\0\0\0\x03", "gzip"),
+            ("a.xz", b"\xfd7zXZ\0", "compressed"),
+            ("a.rtf", br"{\rtf1\ansi", "RTF"),
+            ("a.txt", b"\xff\xfea\0\n\0two\r\n", "broken character"),
+            ("a.txt", b"a\r\n\x1a", "Ctrl-Z"),
+            ("a.txt", b"1\t\"a\nb\"\n", "a quoted field"),
             ("a.xlsx", b"PK\x03\x04\x14\0", "spreadsheet"),
             (
                 "a.csv",

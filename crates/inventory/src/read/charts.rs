@@ -108,12 +108,15 @@ fn read_field_name(reader: &mut InventoryReader<'_>, field: &MapEntry) -> String
     name.unwrap_or_default().to_owned()
 }
 
-/// Writes `FIELD=VALUE`. A value that could be read as more than one is put in quotes.
+/// Writes `FIELD=VALUE`. A text that could be read as something else is put in quotes.
 fn write_condition(field: &str, value: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "._-+:/@".contains(c);
-    if value.chars().all(is_plain) {
-        format!("{field}={value}")
-    } else {
-        format!("{field}={}", serde_json::Value::from(value))
-    }
+    let [field, value] = [field, value].map(|text| {
+        if text.chars().all(is_plain) && !text.contains("..") {
+            text.to_owned()
+        } else {
+            serde_json::Value::from(text).to_string()
+        }
+    });
+    format!("{field}={value}")
 }

@@ -191,12 +191,11 @@ pub(crate) fn is_written_by_users(descriptor: &ServiceDescriptor, name: &str) ->
 
 /// Returns a sentence on the roles for which the service's `heap:` is only a limit, if it has any.
 fn describe_limited_roles(descriptor: &ServiceDescriptor) -> String {
-    let limited = descriptor.roles.iter().filter_map(|(role, spec)| {
-        spec.memory?
-            .size_rule()?
-            .fixed_rule
-            .then(|| format!("`{role}`"))
+    let limited = descriptor.roles.iter().filter(|(_, spec)| {
+        let rule = spec.memory.and_then(|memory| memory.size_rule());
+        rule.is_some_and(|rule| rule.fixed_rule)
     });
+    let limited = limited.map(|(role, _)| format!("`{role}`"));
     match Vec::from_iter(limited).join(", ").as_str() {
         "" => String::new(),
         roles => format!(" For {roles} it only limits that share; set theirs under `roles`."),

@@ -18,7 +18,9 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::CommandResult;
-use crate::report::{MessagePrinter, Output, OutputError, PrinterOptions, print_note};
+use crate::report::{
+    MessagePrinter, Output, OutputError, PrinterOptions, print_note, wait_for_closed_pipe,
+};
 
 /// The maximum number of messages per second that `--follow` shows on a terminal.
 const TERMINAL_MAX_RATE: u64 = 200;
@@ -153,7 +155,17 @@ async fn print_messages(
         );
     }
 
-    let result = service.client.consume(&options, &mut printer).await;
+    let stop_without_reader = async {
+        if args.follow {
+            wait_for_closed_pipe().await;
+            options.stop.cancel();
+        }
+        std::future::pending().await
+    };
+    let result = tokio::select! {
+        result = service.client.consume(&options, &mut printer) => result,
+        never = stop_without_reader => never,
+    };
     printer.finish().map_err(OutputError::from)?;
     result?;
 

@@ -18,7 +18,7 @@ use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunPhase, RunSummary, SCHEMA_VERSION};
 use sdtd_model::text_for_people::group_digits;
-use sdtd_model::text_input::read_small_text;
+use sdtd_model::text_input::{LookAlike, read_small_text};
 use sdtd_plan::HostPaths;
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_all;
@@ -157,6 +157,7 @@ fn find_drill(catalog: &Catalog, name_or_path: &str) -> Result<DrillSpec, Comman
         })?;
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         DrillSpec::parse(&name, name_or_path, &text)
+            .map_err(|problem| name_look_alike(problem, &text))
     } else {
         let file = catalog.drills().get(name_or_path).ok_or_else(|| {
             let names: Vec<&str> = catalog.drills().keys().map(String::as_str).collect();
@@ -182,6 +183,22 @@ fn find_drill(catalog: &Catalog, name_or_path: &str) -> Result<DrillSpec, Comman
     check_drill_name(&drill)
         .map(|()| drill)
         .map_err(invalid_drill_error)
+}
+
+/// The parser's error does not show a no-break space or a typographic quote that has caused it.
+fn name_look_alike(problem: Problem, text: &str) -> Problem {
+    let lines = text
+        .lines()
+        .map(|line| line.split('#').next().unwrap_or_default());
+    match lines
+        .zip(1..)
+        .find_map(|(line, number)| Some((LookAlike::find_in(line)?, number)))
+    {
+        Some((odd, number)) => {
+            problem.with_help(format!("line {number} has {odd}: {}", odd.advice()))
+        }
+        None => problem,
+    }
 }
 
 /// A drill's name becomes part of a topic name, so its length and characters are restricted.
