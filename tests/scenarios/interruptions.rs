@@ -703,7 +703,8 @@ pub async fn prepare_disk_change() -> Simulator {
     }
     simulator.inventory = simulator
         .inventory
-        .replace(": 3 }", ": 3, data: /mnt/ssd }");
+        .replace("servers: 3", "servers: 3, data: /mnt/ssd/zookeeper")
+        .replace("brokers: 3", "brokers: 3, data: /mnt/ssd/kafka");
     simulator
 }
 

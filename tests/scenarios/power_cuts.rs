@@ -94,12 +94,23 @@ async fn assert_destroy_leaves_nothing(simulator: &mut Simulator, context: &str)
     }
 }
 
-/// Boots the dead hosts. Their enabled units start, and create their data.
+/// Boots the dead hosts. Their enabled units start, and create their data, unless the power cut has
+/// emptied their unit file or their configuration.
 fn boot_dead_hosts(simulator: &Simulator) {
     let mut world = simulator.world.lock().unwrap();
     let starter = world.starter.clone().unwrap();
     for (name, host) in world.hosts.iter_mut().filter(|(_, host)| host.dead) {
         host.reboot();
+        for (unit, fact) in &mut host.units {
+            let main_file = match unit.as_str() {
+                "zookeeper-server" => "/etc/zookeeper/zoo.cfg",
+                "kafka-broker" => "/etc/kafka/server.properties",
+                _ => continue,
+            };
+            let needed = [&format!("/etc/systemd/system/{unit}.service"), main_file];
+            let mut files = needed.into_iter().filter_map(|path| host.files.get(path));
+            fact.active &= files.all(|file| !file.text.trim_matches('\0').is_empty());
+        }
         for (unit, _) in host.units.clone().iter().filter(|(_, unit)| unit.active) {
             starter(host, name, unit);
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sdtd_catalog::Catalog;
 use sdtd_facts::FileFact;
 use sdtd_inventory::{Cluster, HostConnection};
+use sdtd_plan_model::MOVED_SUFFIX;
 use sdtd_testkit::fake_host::{FakeHostState, UnitStarter};
 
 /// Returns the callback that writes a unit's marker file into each of its data directories.
@@ -28,6 +29,16 @@ pub fn starter(cluster: &Cluster, catalog: &Catalog) -> UnitStarter {
                 };
 
                 let marker = marker.replace("{{ cluster.name }}", cluster.name.as_str());
+                // The unit's guard keeps it from starting on a folder whose data have moved.
+                let has_moved = |folder| {
+                    let moved = format!("{folder}/{marker}{MOVED_SUFFIX}");
+                    state.files.contains_key(&moved)
+                };
+                if mounts.iter().any(has_moved) {
+                    let unit = state.units.get_mut(full_name);
+                    unit.into_iter().for_each(|unit| unit.active = false);
+                    return;
+                }
                 if !mounts.is_empty() {
                     for folder in &mounts {
                         write_marker(state, format!("{folder}/{marker}"));
