@@ -870,7 +870,7 @@ error_codes! {
     MalformedMessage "SDTD-TOPIC-10" {
         title: "A line of input is not a message",
         cause: "It does not have the format that `sdtd produce` was given. The lines before it were sent, none after it.",
-        remedy: "Correct the line and send the rest. To send each line as it is, use `--format text`.",
+        remedy: "Correct the line. Of a file, nothing was sent; of a pipe, send the rest. To send each line as it is, use `--raw`.",
     }
     TopicUnlisted "SDTD-TOPIC-11" {
         title: "A topic is no longer in the inventory",
