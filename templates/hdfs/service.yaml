@@ -147,9 +147,10 @@ roles:
       created_by: namenode
       may_reinitialize:
         - others: &formatted { http: { port: journal-http, path: "/jmx?qry=Hadoop:service=JournalNode,name=JournalNodeInfo", pattern: '(Formatted)\\":\\"true' } }
-        - any_of_role: { role: namenode, probe: &active { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active)"' } } }
+        - any_of_role: { role: namenode, probe: &active { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active)"', otherwise: the NameNode is not active } } }
     files:
       - { template: files/refill.sh.j2, path: "{{ paths.config }}/journalnode/refill.sh", on_change: nothing }
+      - { template: files/members.xml.j2, path: "{{ paths.config }}/journalnode/members.xml", on_change: nothing }
       - &site { template: files/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
       - &core { template: files/core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
       - &log { template: files/log4j.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j.properties" }
@@ -198,7 +199,7 @@ roles:
         - any_of: [{ others: *formatted }, { http: { port: journal-http, path: "/jmx?qry=Hadoop:service=JournalNode,name=JournalNodeInfo", pattern: '"JournalsStatus" : "(\{\}|[^,]*false)' } }]
         - exec: { hook: hooks/roll.sh, within: 120 }
         - any_of:
-            - any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo", pattern: '"NameJournalStatus" : "(?:[^"\\(]|\\.|\([^wn"\\])*(Writing segment)(?:[^"\\(]|\\.|\([^wn"\\])*"' } } }
+            - any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo", pattern: '"NameJournalStatus" : "(?:[^"\\(]|\\.|\([^wn"\\])*(Writing segment)(?:[^"\\(]|\\.|\([^wn"\\])*"', otherwise: the active NameNode does not write to all JournalNodes } } }
             - exec: { hook: hooks/idle.sh, within: 120 }
       within: 300
     lifecycle: { replicated_data: {} }
@@ -241,20 +242,22 @@ roles:
     hidden_log_lines: ['Provider disabled not found', 'warnings have been detected with resource', 'WARNING: A sub-resource method, ']
     init: [{ name: format, text: set up its data folder, hook: hooks/format.sh, within: 600 }]
     run: *run
-    ready: [{ tcp: names }, &state { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active|standby)"' } }]
+    ready: [{ tcp: names }, &state { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active|standby)"', otherwise: the NameNode is still starting } }]
     restart:
       before:
         # The other NameNode must be able to take over. It leaves safe mode once the DataNodes have reported their blocks.
         - others: *state
-        - others: &operational
-            http:
-              port: names-http
-              path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState"
-              pattern: '"FSState" : "(Operational)"'
-              otherwise: >-
-                the NameNode is in safe mode, and takes no writes. That ends once the DataNodes have reported their blocks;
-                `hdfs dfsadmin -safemode leave` ends one that was entered by hand, or for a full disk. If blocks are lost,
-                `sdtd restore --from FOLDER --replace` ends it, and replaces their files
+        - any_of:
+            - others: &operational
+                http:
+                  port: names-http
+                  path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState"
+                  pattern: '"FSState" : "(Operational)"'
+                  otherwise: >-
+                    the NameNode is in safe mode, and takes no writes. That ends once the DataNodes have reported their blocks;
+                    `hdfs dfsadmin -safemode leave` ends one that was entered by hand, or for a full disk. If blocks are lost,
+                    `sdtd restore --from FOLDER --replace` ends it, and replaces their files
+            - &successor { exec: { hook: hooks/successor.sh, within: 90 } }
       drain: { before_stop: hooks/upgrade.sh, after_start: hooks/upgrade.sh, within: 900 }
       within: 600
     lifecycle: { primary_standby: { primary: *active } }
@@ -297,7 +300,10 @@ roles:
     run: { <<: *run, before_start: [/bin/sh, "{{ paths.config }}/failover/format-zk.sh"] }
     ready: [{ tcp: failover }]
     # A restart makes the other host's NameNode active, even in safe mode.
-    restart: { before: [{ others: { tcp: failover } }, { exec: { hook: hooks/successor.sh } }], within: 600 }
+    restart:
+      before: [{ others: { tcp: failover } }, *successor]
+      drain: { after_start: hooks/take-back.sh, within: 300 }
+      within: 600
     status: { health: [{ tcp: failover }] }
     verify: [{ tcp: failover }]
   datanode:

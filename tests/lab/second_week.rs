@@ -14,6 +14,7 @@ use super::main_job::{Producer, run_stage, try_run};
 const BOARDS: [&str; 4] = ["pi1", "pi2", "pi3", "pi4"];
 /// The board that never fails. HBase's client runs there.
 const CLIENT_HOST: &str = "pi4";
+const SSD_MB: &str = "16000";
 
 fn write_inventory(cli: &Cli, services: &str) {
     let hosts = BOARDS.map(|host| format!("  {host}: {{ address: {host}.local, memory: 4G }}\n"));
@@ -68,7 +69,7 @@ topics: { velib-stations: { partitions: 10 } }
     let unexpected = try_commands_beside_dead_board(&cli);
     producer.assert_all_are_stored();
 
-    lab.run(&["loop", "pi5", "/mnt/ssd", "4000"]);
+    lab.run(&["loop", "pi5", "/mnt/ssd", SSD_MB]);
     run_stage(&cli, "sdtd replace pi1 --with pi5=pi5.local");
     run_stage(&cli, "sdtd status && sdtd plan --check");
 
@@ -96,11 +97,11 @@ fn move_data_with_a_kill(lab: &mut Lab, cli: &Cli) {
         edit_inventory(cli, &old, &format!("{old}data: /mnt/ssd/{service}, "));
     }
     for host in &BOARDS[1..] {
-        lab.run(&["loop", host, "/mnt/ssd", "4000"]);
+        lab.run(&["loop", host, "/mnt/ssd", SSD_MB]);
     }
     let refused = try_run(cli, "sdtd deploy").assert_code(6);
     refused.assert_contains(&["kafka.broker@pi1", "no disk is mounted there"]);
-    lab.run(&["loop", "pi1", "/mnt/ssd", "4000"]);
+    lab.run(&["loop", "pi1", "/mnt/ssd", SSD_MB]);
 
     let mut deploy = RunningCommand::start(&mut cli.shell("exec sdtd deploy --yes --json"));
     while deploy
