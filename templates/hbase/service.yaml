@@ -169,7 +169,7 @@ roles:
       after_units: [time-sync.target]
     ready:
       - { tcp: master }
-      - &answers { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"tag.isActiveMaster" ?: ?"(true|false)"' } }
+      - &answers { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"tag.isActiveMaster" ?: ?"(true|false)"', otherwise: the master is still starting } }
     restart: { before: [{ others: *answers }], within: 600 }
     lifecycle:
       primary_standby:
