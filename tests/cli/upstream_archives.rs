@@ -126,6 +126,10 @@ fn assert_installs(file: &str, bytes: &[u8]) {
         .assert_success()
         .assert_contains(&["deployed and verified"]);
     assert_matches_upstream(&machine.path("home/local/lit/n1/opt/candle"));
+
+    // `status` does not read the file, and must still know which package runs.
+    let status = machine.sdtd(&["status"]);
+    assert!(!status.combined().contains("not deployed"), "{status}");
 }
 
 #[test]

@@ -363,12 +363,16 @@ pub(crate) fn package_for_host(
     // The linked package is tried first, so that nothing restarts for another copy of the same
     // version.
     let in_store = facts.store.iter().map(String::as_str);
+    // Commands that only look, such as `status` and `shell`, do not read the user's file.
+    let is_file_unread = wanted.package.is_some() && recipe.is_none() && file.is_none();
     for tree in linked_tree
         .into_iter()
         .chain([name.as_str()])
         .chain(in_store)
     {
-        let fits = if wanted.package.is_some() || recipe.is_some() {
+        let fits = if is_file_unread {
+            has_own_tree && linked_tree == Some(tree)
+        } else if wanted.package.is_some() || recipe.is_some() {
             tree.strip_prefix(&name).is_some_and(is_name_suffix)
         } else {
             is_package_of_version(tree, service, &wanted.version)
