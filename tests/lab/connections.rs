@@ -100,6 +100,8 @@ pub fn a_spare_replaces_a_host_whose_name_is_gone(lab: &mut Lab) {
     for command in ["stop", "start", "restart"] {
         run(&format!("{command} --only pi2")).assert_success();
     }
+    let exec = ["exec", "--templates", "my", "--only", "pi2", "true"];
+    cli.run(&exec).assert_success();
     run("replace pi1 --with pi4")
         .assert_code(2)
         .assert_contains(&["--with pi4=ADDRESS"]);

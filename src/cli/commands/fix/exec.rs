@@ -61,14 +61,14 @@ pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> Co
         within,
         shown: LineFilter::default(),
     };
-    let wanted = known
-        .into_iter()
-        .filter(|h| args.only.is_empty() || args.only.contains(h));
+    let is_wanted = |host: &HostName| args.only.is_empty() || args.only.contains(host);
+    let wanted = known.into_iter().filter(is_wanted);
 
     let Some(ended) = run_scripts(global, &run, wanted.map(job_for_host).collect()).await? else {
         return Err(end_interrupted_run(run).await.into());
     };
-    let missing = run.session.fleet.missing().to_vec();
+    let mut missing = run.session.fleet.missing().to_vec();
+    missing.retain(|(host, _)| is_wanted(host));
     Ok(finish_run(run, missing, ended).await?)
 }
 
