@@ -140,6 +140,40 @@ fn a_mistyped_requirement_is_corrected_and_not_taken_for_code() {
 }
 
 #[test]
+fn a_sql_job_and_a_service_give_the_same_plan_however_they_were_saved() {
+    let cli = Cli::new();
+    cli.write("my/talker/service.yaml", TALKER);
+    cli.write_inventory(
+        "cluster: c\nhosts: { a: { address: a.local, memory: 8G } }\n\
+         services: { talker: {}, flink: { jobmanagers: 1, taskmanagers: 1 } }\njobs: { j: { file: j.sql } }\n",
+    );
+    let sql = "SET 'pipeline.name' = 'été';\nINSERT INTO a SELECT * FROM b;\n";
+    let plan = || cli.run(&["plan", "--offline", "--json", "--templates", "my"]);
+    cli.write("j.sql", "INSERT INTO a SELECT * FROM c;\n");
+    let of_other_job = plan().assert_success().stdout;
+    cli.write("j.sql", &sql.replace('\n', "\r\n"));
+    let clean = plan().assert_success().stdout;
+    assert_ne!(clean, of_other_job);
+
+    for (descriptor, sql) in windows_forms(TALKER).into_iter().zip(windows_forms(sql)) {
+        write_private(&cli, "my/talker/service.yaml", descriptor);
+        write_private(&cli, "j.sql", sql);
+        assert_eq!(plan().assert_success().stdout, clean);
+    }
+}
+
+#[test]
+fn an_invisible_character_in_a_drill_is_named() {
+    let cli = Cli::new();
+    cli.write_inventory(&format!("drills: allowed\n{INVENTORY}"));
+    for saved in windows_forms("title: Mine\ndo:\u{a0}kill\n") {
+        write_private(&cli, "mine.yaml", saved);
+        let refused = cli.run(&["drill", "run", "mine.yaml"]).assert_code(2);
+        refused.assert_contains(&["line 2 has a no-break space"]);
+    }
+}
+
+#[test]
 fn a_folder_and_a_variable_that_are_not_utf8_do_no_harm() {
     let cli = Cli::new();
     let folder = cli.path("").join(std::ffi::OsStr::from_bytes(b"\xe9t\xe9"));
