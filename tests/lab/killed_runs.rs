@@ -14,24 +14,32 @@ use crate::support::lab::inventory::Inventory;
 use crate::support::load::{Load, SESSION_TIMEOUT_MS, assert_pause_within};
 use crate::support::random::seeded_rng;
 
+use super::main_job::Producer;
+
 const SERVICES: &str = "services:\n  zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }\n";
 /// A load that writes 60 MB with three replicas, so that the moves take a while.
 const BALLAST: &str = "--topic ballast --rate 100 --size 100000 --seconds 6 --partitions 12";
+/// These are created together, and move in one batch with the ballast.
+const SMALL_TOPICS: usize = 100;
 const KILLS_PER_CHANGE: usize = 3;
 const MAX_KILL_DELAY_MS: u64 = 5_000;
 
 /// The same command must complete the change. No acknowledged message may be lost, and no throttle
-/// may remain.
+/// may remain. Kafka's Java client writes too.
 pub fn a_reassignment_continues_after_a_kill(lab: &mut Lab) {
     lab.reset_hosts();
-    let cli = Cli::new();
+    let cli = Cli::on_laptop();
     let text = Inventory::new().with_services(SERVICES);
-    let inventory = cli.write_inventory(&format!("drills: allowed\n{text}"));
+    let small_topics = String::from_iter((0..SMALL_TOPICS).map(|n| format!("  small-{n}: {{}}\n")));
+    let inventory = cli.write_inventory(&format!(
+        "drills: allowed\n{text}topics:\n  velib-stations: {{ partitions: 10 }}\n{small_topics}"
+    ));
     cli.deploy(&inventory).assert_success();
     let fill = format!("drill load --record ballast {BALLAST}");
     cli.run(&fill.split(' ').collect::<Vec<_>>())
         .assert_success();
 
+    let producer = Producer::start(&cli);
     let mut rng = seeded_rng();
     for brokers in ["5", "3"] {
         let scale = ["scale", "--brokers", brokers, "--throttle", "2M"];
@@ -59,6 +67,7 @@ pub fn a_reassignment_continues_after_a_kill(lab: &mut Lab) {
         // In-sync replicas stay throttled from a kill until the next run. Pauses of 5.6 s were seen.
         assert_pause_within(pause.ms, SESSION_TIMEOUT_MS);
     }
+    producer.finish();
 }
 
 /// Starts a change, and kills it this many milliseconds after a move was seen. Returns

@@ -43,6 +43,7 @@ mod store_results;
 mod table_filter;
 mod topic_dump;
 mod topic_load;
+mod topic_restore;
 mod topic_store;
 
 pub use backup_folder::{BackupFolder, BackupLocation, StoredBackup};

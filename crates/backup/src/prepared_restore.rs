@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::{StreamExt, stream};
 use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
@@ -19,7 +20,8 @@ use crate::retention::describe_lost_data;
 use crate::selection::{DataSelector, select_data};
 use crate::store::{Store, StoreAccess, emit_step, unless_interrupted};
 use crate::store_results::{PresentData, SkippedTables, StageFailure};
-use crate::topic_load::{about_topic, expiry_problem};
+use crate::topic_restore::{about_topic, expiry_problem};
+use crate::topic_store::CONCURRENT_TOPICS;
 
 /// A key of a backup that differs from the cluster's. It has no `Debug`, so that nothing prints it.
 #[derive(Clone)]
@@ -121,8 +123,13 @@ impl PreparedRestore {
             return Ok(skipped);
         };
 
-        for (name, topic) in topics {
-            match files.verify_checksum(&topic.file).await {
+        let checks = Vec::from_iter(topics.values().map(|t| files.verify_checksum(&t.file)));
+        let results: Vec<_> = stream::iter(checks)
+            .buffered(CONCURRENT_TOPICS)
+            .collect()
+            .await;
+        for (name, result) in topics.keys().zip(results) {
+            match result {
                 Ok(()) => {}
                 Err(problem) if skipped.names.len() + 1 == topics.len() => return Err(problem),
                 Err(problem) => {

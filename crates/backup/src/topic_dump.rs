@@ -9,14 +9,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 
 use tokio::sync::mpsc;
+use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 
 use sdtd_driver::TopicInfo;
-use sdtd_driver::messaging::{ConsumerGroup, MessageSink, StoredMessage, TopicPartition};
+use sdtd_driver::messaging::{
+    ConsumerGroup, ConsumerOptions, MessageClient, MessageSink, StoredMessage, TopicPartition,
+};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::id::JobName;
 use sdtd_model::{DesiredTopic, StopSignal};
 
 use crate::data_summary::DataSummary;
@@ -24,7 +29,7 @@ use crate::dump_file::StoreFiles;
 use crate::manifest::{DumpContent, DumpFile, TopicDump};
 use crate::message_line::append_message_line;
 use crate::store_results::DumpedData;
-use crate::topic_store::TopicStore;
+use crate::topic_store::{CONCURRENT_TOPICS, TopicStore};
 
 /// The suffix of the topic configs that list the throttled replicas during a reassignment.
 const THROTTLE_CONFIG_SUFFIX: &str = ".throttled.replicas";
@@ -57,53 +62,40 @@ impl TopicStore<'_> {
             failures.push(Problem::new(ErrorCode::PartitionUnavailable, cause));
         }
 
+        let selected = topics.iter().filter(|topic| self.is_selected(topic));
+        let mut waiting = selected.enumerate();
+        // Tasks, since a consumer blocks while its file is behind.
+        let mut running = JoinSet::new();
         let mut dumps = BTreeMap::new();
         let mut summary = DataSummary::default();
-        for (number, topic) in topics
-            .iter()
-            .filter(|topic| self.is_selected(topic))
-            .enumerate()
-        {
-            let name = &topic.name;
-            let mut positions = offsets_of(name, &self.groups);
-            let jobs = self.jobs.iter();
-            let mut job_positions: BTreeMap<_, _> = jobs
-                .filter_map(|(job, own)| Some((job.clone(), own.get(name)?.clone())))
-                .collect();
-            let of_jobs = job_positions.values_mut().flat_map(BTreeMap::values_mut);
-            let mut tally = MessageTally::new(positions.values_mut().chain(of_jobs));
-            // Files are numbered, because a topic's name can be too long for a file name, or differ
-            // from another only in case.
-            let part = format!("topic-{number}");
-            debug!(topic = name, part, "dumping a topic");
-            let file = match self.dump_topic(name, files, &part, &mut tally).await {
-                Ok(file) => file,
-                Err(problem) if problem.code == ErrorCode::BackupFolderFailed => {
-                    return Err(problem);
-                }
-                Err(problem) => {
-                    failures.push(Problem {
-                        cause: format!("the topic {name} is missing: {}", problem.cause),
-                        help: Some("`sdtd status` shows what is down".to_owned()),
-                        ..problem
-                    });
-                    continue;
-                }
+        loop {
+            for (number, topic) in waiting.by_ref().take(CONCURRENT_TOPICS - running.len()) {
+                let is_shortened = shortened.contains(&topic.name);
+                let dumper = self.create_dumper(topic, number, files);
+                let name = topic.name.clone();
+                running.spawn(async move { (name, dumper.run(is_shortened).await) });
+            }
+            let Some(ended) = running.join_next().await else {
+                break;
             };
 
-            summary.add_records(name, tally.total(), None);
-            let dump = TopicDump {
-                file,
-                definition: definition_of(topic),
-                is_on_all_brokers: topic.replication >= self.broker_count,
-                oldest_ms: tally.oldest_ms,
-                keeps_offsets: !tally.has_gaps && !shortened.contains(name),
-                positions,
-                position_metadata: metadata_of(name, &self.groups),
-                job_positions,
-            };
-            dumps.insert(name.clone(), dump);
+            match ended.map_err(task_problem)? {
+                (name, Ok((dump, count))) => {
+                    summary.add_records(&name, count, None);
+                    dumps.insert(name, dump);
+                }
+                (_, Err(problem)) if problem.code == ErrorCode::BackupFolderFailed => {
+                    return Err(problem);
+                }
+                (name, Err(problem)) => failures.push(Problem {
+                    cause: format!("the topic {name} is missing: {}", problem.cause),
+                    help: Some("`sdtd status` shows what is down".to_owned()),
+                    ..problem
+                }),
+            }
         }
+
+        failures.sort_by(|a, b| a.cause.cmp(&b.cause));
         Ok(DumpedData {
             content: DumpContent::Topics(dumps),
             summary,
@@ -112,15 +104,76 @@ impl TopicStore<'_> {
         })
     }
 
-    /// Reads a topic up to its present end into a file, and counts its messages in `tally`.
-    async fn dump_topic(
-        &self,
-        topic: &str,
-        files: &StoreFiles,
-        part: &str,
-        tally: &mut MessageTally<'_>,
-    ) -> Result<DumpFile, Problem> {
-        let mut writer = files.create_writer(part).await?;
+    fn create_dumper(&self, topic: &TopicInfo, number: usize, files: &StoreFiles) -> TopicDumper {
+        let name = &topic.name;
+        let jobs = self.jobs.iter();
+        TopicDumper {
+            client: Arc::clone(&self.client),
+            options: self.read_options(name),
+            stop: self.session.stop.clone(),
+            files: files.clone(),
+            // Files are numbered, because a topic's name can be too long for a file name, or differ
+            // from another only in case.
+            part: format!("topic-{number}"),
+            definition: definition_of(topic),
+            is_on_all_brokers: topic.replication >= self.broker_count,
+            positions: offsets_of(name, &self.groups),
+            position_metadata: metadata_of(name, &self.groups),
+            job_positions: jobs
+                .filter_map(|(job, own)| Some((job.clone(), own.get(name)?.clone())))
+                .collect(),
+        }
+    }
+}
+
+/// Writes one topic to its file. The fields after `part` become those of its [`TopicDump`].
+struct TopicDumper {
+    client: Arc<dyn MessageClient>,
+    options: ConsumerOptions,
+    stop: StopSignal,
+    files: StoreFiles,
+    part: String,
+    definition: DesiredTopic,
+    is_on_all_brokers: bool,
+    positions: BTreeMap<String, BTreeMap<i32, i64>>,
+    position_metadata: BTreeMap<String, BTreeMap<i32, String>>,
+    job_positions: BTreeMap<JobName, BTreeMap<String, BTreeMap<i32, i64>>>,
+}
+
+impl TopicDumper {
+    /// Returns the topic's entry for the manifest, and the number of its messages. `is_shortened`
+    /// says that the retention has deleted the first messages of a partition.
+    async fn run(mut self, is_shortened: bool) -> Result<(TopicDump, u64), Problem> {
+        debug!(
+            topic = self.options.topic,
+            part = self.part,
+            "dumping a topic"
+        );
+        let mut positions = std::mem::take(&mut self.positions);
+        let mut job_positions = std::mem::take(&mut self.job_positions);
+        let mut tally = {
+            let of_jobs = job_positions.values_mut().flat_map(BTreeMap::values_mut);
+            MessageTally::new(positions.values_mut().chain(of_jobs))
+        };
+        let file = self.write_file(&mut tally).await?;
+
+        let count = tally.total();
+        let dump = TopicDump {
+            file,
+            definition: self.definition,
+            is_on_all_brokers: self.is_on_all_brokers,
+            oldest_ms: tally.oldest_ms,
+            keeps_offsets: !tally.has_gaps && !is_shortened,
+            positions,
+            position_metadata: self.position_metadata,
+            job_positions,
+        };
+        Ok((dump, count))
+    }
+
+    /// Reads the topic up to its present end into the file, and counts its messages in `tally`.
+    async fn write_file(&self, tally: &mut MessageTally<'_>) -> Result<DumpFile, Problem> {
+        let mut writer = self.files.create_writer(&self.part).await?;
         let (sender, mut chunks) = mpsc::channel::<Vec<u8>>(2);
         // A task of its own, since the sink blocks while the channel is full.
         let writing = tokio::spawn(async move {
@@ -137,18 +190,20 @@ impl TopicStore<'_> {
             lines: Vec::new(),
             hidden: Vec::new(),
             sender,
-            stop: self.session.stop.clone(),
+            stop: self.stop.clone(),
         };
 
-        let mut consumed = self
-            .client
-            .consume(&self.read_options(topic), &mut sink)
-            .await;
+        let mut consumed = self.client.consume(&self.options, &mut sink).await;
         for (partition, offsets) in std::mem::take(&mut sink.hidden) {
             debug!(%partition, ?offsets, "reading behind an open transaction");
             let rest = self
                 .client
-                .consume_behind_open_transaction(&partition, offsets, self.time_limit(), &mut sink)
+                .consume_behind_open_transaction(
+                    &partition,
+                    offsets,
+                    self.options.timeout,
+                    &mut sink,
+                )
                 .await;
             consumed = consumed.and(rest);
         }
@@ -157,10 +212,8 @@ impl TopicStore<'_> {
         let _ = sink.flush();
         drop(sink);
 
-        let written = writing.await;
-        let file = written
-            .map_err(|error| Problem::new(ErrorCode::InternalError, error.to_string()))??;
-        if self.session.stop.is_cancelled() {
+        let file = writing.await.map_err(task_problem)??;
+        if self.stop.is_cancelled() {
             return Err(Problem::new(
                 ErrorCode::Interrupted,
                 "the run was interrupted",
@@ -168,6 +221,10 @@ impl TopicStore<'_> {
         }
         consumed.map(|()| file)
     }
+}
+
+fn task_problem(error: JoinError) -> Problem {
+    Problem::new(ErrorCode::InternalError, error.to_string())
 }
 
 /// Throttles are left out: they name the brokers of a move, which a restore does not have.

@@ -1,6 +1,6 @@
 //! A store of topics, which is read and written through its driver as any client would.
 //!
-//! `topic_dump.rs` reads it, and `topic_load.rs` fills it.
+//! `topic_dump.rs` reads it, and `topic_restore.rs` replaces its topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +27,10 @@ use crate::store_results::PresentData;
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The name prefix of the temporary topics for a test restore.
 pub(crate) const STAGED_PREFIX: &str = "sdtd-staged-";
+
+/// How many topics are read or written at once. Each needs one of the eight channels to the host of
+/// the backup's folder.
+pub(crate) const CONCURRENT_TOPICS: usize = 6;
 
 /// The topics and consumer groups of a running service.
 pub(crate) struct TopicStore<'a> {
@@ -101,15 +105,16 @@ impl<'a> TopicStore<'a> {
             })
             .await?;
 
+        let mut sizes_by_topic: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+        for (id, range) in samples.iter().flat_map(|sample| &sample.offsets) {
+            let sizes = sizes_by_topic.entry(&id.topic).or_default();
+            sizes.push(range.end.abs_diff(range.start));
+        }
+
         let mut counts = RecordCounts::new();
         let mut unreadable = Vec::new();
         for topic in topics.iter().filter(|topic| self.is_selected(topic)) {
-            let sizes: Vec<u64> = samples
-                .iter()
-                .flat_map(|sample| &sample.offsets)
-                .filter(|(id, _)| id.topic == topic.name)
-                .map(|(_, range)| range.end.abs_diff(range.start))
-                .collect();
+            let sizes = sizes_by_topic.remove(&*topic.name).unwrap_or_default();
             if sizes.len() != topic.partitions.len() {
                 unreadable.push(format!(
                     "partitions of the topic {} are unavailable",

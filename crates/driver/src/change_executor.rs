@@ -20,6 +20,16 @@ pub trait ChangeExecutor: Send + Sync {
         change: &ResourceChange,
     ) -> Result<(), Problem>;
 
+    /// Tries to apply several changes of one kind with few requests. Returns whether all of them are
+    /// complete. If not, some may be, and [`Self::apply_change`] must follow for each.
+    async fn try_to_apply_together(
+        &self,
+        _request: DriverRequest<'_>,
+        _changes: &[ResourceChange],
+    ) -> bool {
+        false
+    }
+
     /// Returns the progress of a running change; `None` if it is unknown.
     async fn change_progress(
         &self,

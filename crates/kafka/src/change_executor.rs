@@ -1,6 +1,7 @@
 //! Applies the changes of a plan by passing each to the module for its kind.
 
 use async_trait::async_trait;
+use tracing::debug;
 
 use sdtd_driver::{ChangeExecutor, ChangeProgress, DriverRequest};
 use sdtd_model::event::Problem;
@@ -36,6 +37,33 @@ impl ChangeExecutor for KafkaDriver {
         make_change(request, &change.change)
             .await
             .map_err(to_problem)
+    }
+
+    async fn try_to_apply_together(
+        &self,
+        request: DriverRequest<'_>,
+        changes: &[ResourceChange],
+    ) -> bool {
+        let of_topics = changes.iter().map(|change| match &change.change {
+            ServiceChange::Topic(change) => Some(change),
+            _ => None,
+        });
+        let bulk = of_topics
+            .collect::<Option<Vec<_>>>()
+            .filter(|changes| changes.len() > 1)
+            .and_then(|changes| topics::BulkChanges::collect(changes.into_iter()));
+        let Some(bulk) = bulk else {
+            return false;
+        };
+
+        let applied = async {
+            wait_for_all_brokers(request).await?;
+            bulk.apply(&client_of_service(request)).await
+        };
+        applied
+            .await
+            .inspect_err(|error| debug!(%error, "could not change the topics together"))
+            .unwrap_or(false)
     }
 
     async fn change_progress(

@@ -5,7 +5,7 @@
 //! | names and identifiers | [`id`], [`syntax`], [`digest`] |
 //! | desired state | [`DesiredTopic`], [`DesiredJob`], [`OutsideAddress`], [`security`] |
 //! | events of a run | [`event`], [`event_sink`], [`StopSignal`] |
-//! | errors and retries | [`error_code`], [`retry`] |
+//! | errors, retries and batches | [`error_code`], [`retry`], [`batching`] |
 //! | text for users | [`units`], [`text_for_people`], [`secret`] |
 //! | text from users | [`text_input`] |
 //! | text for services | [`mod@format`] |
@@ -15,6 +15,7 @@
 //!
 //! A change to this crate rebuilds every other crate, so it holds only what several of them need.
 
+pub mod batching;
 mod clock;
 mod deadline;
 mod desired_resources;

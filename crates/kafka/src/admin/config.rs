@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::incremental_alter_configs_request::{
@@ -11,6 +12,8 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest,
 };
+
+use sdtd_model::batching::split_by_weight;
 
 use super::MIN_ISR;
 use super::client::KafkaClient;
@@ -21,6 +24,9 @@ const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 const SET_OPERATION: i8 = 0;
 const DELETE_OPERATION: i8 = 1;
+/// The most settings that one request changes. With ZooKeeper, the broker writes each topic's
+/// settings in turn, and must be done within the timeout.
+const MAX_ALTERATIONS: u64 = 200;
 
 /// A resource that has settings: a topic, a broker, or all brokers together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -197,26 +203,55 @@ impl KafkaClient {
         changes: &[ConfigAlteration],
         mode: AlterMode,
     ) -> Result<()> {
-        let (kind, name) = resource.to_wire();
-        let changed = AlterConfigsResource::default()
-            .with_resource_type(kind)
-            .with_resource_name(to_str_bytes(&name))
-            .with_configs(changes.iter().map(to_alterable_config).collect());
-        let request = IncrementalAlterConfigsRequest::default()
-            .with_resources(vec![changed])
-            .with_validate_only(mode == AlterMode::ValidateOnly);
+        self.alter_configs_of_all(&[(resource.clone(), changes.to_vec())], mode)
+            .await
+    }
 
-        let response = match resource {
-            ConfigResource::Broker(id) => self.send_to_broker(*id, &request).await?,
-            _ => self.send_to_any(&request).await?,
-        };
-        check_refusals(response.responses.iter().map(|r| {
-            BrokerRefusal::from_code(
-                resource.to_string(),
-                r.error_code,
-                r.error_message.as_deref(),
-            )
-        }))
+    /// Like [`Self::alter_configs`], for one broker, or for any number of other resources.
+    ///
+    /// # Errors
+    /// [`crate::BrokerError::Refused`] lists the resources that the cluster refuses. The others are
+    /// changed.
+    pub async fn alter_configs_of_all(
+        &self,
+        changes: &[(ConfigResource, Vec<ConfigAlteration>)],
+        mode: AlterMode,
+    ) -> Result<()> {
+        let mut refusals = Vec::new();
+        for batch in split_by_weight(changes, MAX_ALTERATIONS, |(_, keys)| keys.len() as u64) {
+            let request = IncrementalAlterConfigsRequest::default()
+                .with_resources(batch.iter().map(to_altered_resource).collect())
+                .with_validate_only(mode == AlterMode::ValidateOnly);
+            let response = match batch {
+                [(ConfigResource::Broker(id), _)] => self.send_to_broker(*id, &request).await?,
+                _ => self.send_to_any(&request).await?,
+            };
+            refusals.extend(response.responses.iter().map(|r| {
+                let what = describe_resource(r.resource_type, &r.resource_name);
+                BrokerRefusal::from_code(what, r.error_code, r.error_message.as_deref())
+            }));
+        }
+        check_refusals(refusals.into_iter())
+    }
+
+    /// Like [`Self::describe_configs`], for topics. Those that do not exist are left out.
+    pub async fn describe_existing_topics(
+        &self,
+        topics: impl Iterator<Item = &str>,
+        keys: &[&str],
+    ) -> Result<ConfigsByResource> {
+        let resources = Vec::from_iter(topics.map(|name| ConfigResource::Topic(name.to_owned())));
+        let mut found = ConfigsByResource::new();
+        if resources.is_empty() {
+            return Ok(found);
+        }
+
+        let request = describe_configs_request(&Vec::from_iter(&resources), keys);
+        let mut response = self.send_to_any(&request).await?;
+        let unknown = ResponseError::UnknownTopicOrPartition.code();
+        response.results.retain(|r| r.error_code != unknown);
+        collect_configs(response, keys, &mut found)?;
+        Ok(found)
     }
 
     /// Fetches the effective `min.insync.replicas` of each topic in `metadata`, set on the topic or
@@ -271,8 +306,7 @@ fn collect_configs(
     into: &mut ConfigsByResource,
 ) -> Result<()> {
     check_refusals(response.results.iter().map(|r| {
-        let what = ConfigResource::from_wire(r.resource_type, &r.resource_name)
-            .map_or_else(|| r.resource_name.to_string(), |known| known.to_string());
+        let what = describe_resource(r.resource_type, &r.resource_name);
         BrokerRefusal::from_code(what, r.error_code, r.error_message.as_deref())
     }))?;
 
@@ -300,6 +334,20 @@ fn read_config_entry(raw: &DescribeConfigsResourceResult) -> ConfigEntry {
             .filter(|_| !raw.is_sensitive),
         source: ConfigSource::from_wire(raw.config_source),
     }
+}
+
+fn describe_resource(kind: i8, name: &str) -> String {
+    ConfigResource::from_wire(kind, name).map_or_else(|| name.to_owned(), |known| known.to_string())
+}
+
+fn to_altered_resource(
+    (resource, changes): &(ConfigResource, Vec<ConfigAlteration>),
+) -> AlterConfigsResource {
+    let (kind, name) = resource.to_wire();
+    AlterConfigsResource::default()
+        .with_resource_type(kind)
+        .with_resource_name(to_str_bytes(&name))
+        .with_configs(changes.iter().map(to_alterable_config).collect())
 }
 
 fn to_alterable_config(change: &ConfigAlteration) -> AlterableConfig {

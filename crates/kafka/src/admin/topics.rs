@@ -14,6 +14,9 @@ use kafka_protocol::messages::{
 };
 use tracing::debug;
 
+use sdtd_model::text_for_people::join_first;
+use sdtd_plan_model::TopicSpec;
+
 use super::client::KafkaClient;
 use super::metadata::ClusterMetadata;
 use crate::wire::{
@@ -37,6 +40,18 @@ pub struct NewTopic {
     pub assignment: Vec<Vec<i32>>,
     /// The topic's configs.
     pub config: BTreeMap<String, String>,
+}
+
+impl From<&TopicSpec> for NewTopic {
+    fn from(spec: &TopicSpec) -> Self {
+        Self {
+            name: spec.name.clone(),
+            partitions: spec.partitions,
+            replication: spec.replication,
+            assignment: Vec::new(),
+            config: spec.config.clone(),
+        }
+    }
 }
 
 impl KafkaClient {
@@ -152,18 +167,24 @@ impl KafkaClient {
         }
     }
 
-    /// Waits until every live broker lists the topic with exactly `partitions` partitions, each
-    /// with a leader.
+    /// Waits until every live broker lists each topic with exactly that many partitions, each with a
+    /// leader.
     ///
     /// # Errors
     /// [`BrokerError::NotYet`] after three times the request timeout.
-    pub async fn wait_for_topic(&self, topic: &str, partitions: usize) -> Result<()> {
-        let describe_timeout = || format!("not every broker knows the leaders of topic {topic}");
+    pub async fn wait_for_topics(&self, topics: &[(&str, usize)]) -> Result<()> {
+        let names: Vec<&str> = topics.iter().map(|(name, _)| *name).collect();
+        let describe_timeout = || {
+            let names = join_names(&names);
+            format!("not every broker knows the leaders of topic {names}")
+        };
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
-            let metadata = self.fetch_metadata_of(&[topic]).await?;
-            let all = self.metadata_of_each_broker(&metadata, &[topic]).await?;
-            let mut views = all.iter().chain([&metadata]);
-            let led = views.all(|view| has_leaders(view, topic, partitions));
+            let metadata = self.fetch_metadata_of(&names).await?;
+            let all = self.metadata_of_each_broker(&metadata, &names).await?;
+            let led = all.iter().chain([&metadata]).all(|view| {
+                let mut topics = topics.iter();
+                topics.all(|(name, partitions)| has_leaders(view, name, *partitions))
+            });
             Ok(led.then_some(()))
         })
         .await
@@ -194,7 +215,7 @@ impl KafkaClient {
     /// # Errors
     /// [`BrokerError::NotYet`] after three times the request timeout.
     pub async fn wait_for_topic_deletion(&self, topics: &[&str]) -> Result<()> {
-        let describe_timeout = || format!("topic {} is still listed", topics.join(", "));
+        let describe_timeout = || format!("topic {} is still listed", join_names(topics));
         let unknown = ResponseError::UnknownTopicOrPartition.code();
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
             let known = self.fetch_metadata_of(&[]).await?;
@@ -249,6 +270,10 @@ fn to_creatable_topic(topic: &NewTopic) -> CreatableTopic {
         .with_replication_factor(if manual { -1 } else { topic.replication })
         .with_assignments(assignments.collect())
         .with_configs(configs.collect())
+}
+
+fn join_names(topics: &[&str]) -> String {
+    join_first(topics.iter().map(|name| (*name).to_owned()), 10, ", ")
 }
 
 fn describe_topic(name: &str) -> String {

@@ -132,7 +132,7 @@ async fn create_topic(
 
     client.create_topics(&[topic]).await?;
     let partitions = usize::try_from(load.partitions).unwrap_or_default();
-    client.wait_for_topic(&load.topic, partitions).await?;
+    client.wait_for_topics(&[(&load.topic, partitions)]).await?;
     Ok(())
 }
 

@@ -494,13 +494,17 @@ impl TopicConsumer<'_> {
             let client = self.client.clone();
             let topic = self.options.topic.clone();
             let is_retry = failing.contains(&broker);
+            // The first response tells where the partitions end. Empty ones are finished then.
+            let has_no_end = |partition| self.cursors[partition].end.is_none();
+            let is_first = !self.options.is_following && reads.keys().all(has_no_end);
+            let wait_ms = if is_first { 0 } else { FETCH_WAIT_MS };
             self.requests.spawn(async move {
                 if is_retry {
                     debug!(broker, %topic, "reading again after a failure");
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 let started = Instant::now();
-                let results = ask_leader(&client, broker, &topic, &reads).await;
+                let results = ask_leader(&client, broker, &topic, &reads, wait_ms).await;
                 LeaderResponse {
                     broker,
                     took: started.elapsed(),
@@ -771,6 +775,7 @@ async fn ask_leader(
     broker: i32,
     topic: &str,
     reads: &BTreeMap<i32, NextRead>,
+    wait_ms: i32,
 ) -> Result<BTreeMap<i32, PartitionResult>> {
     let mut lookups: BTreeMap<LogPosition, Vec<i32>> = BTreeMap::new();
     let mut fetches = Vec::new();
@@ -802,7 +807,7 @@ async fn ask_leader(
     // The broker fills its response in request order, so shuffle to keep any partition from
     // starving.
     fastrand::shuffle(&mut fetches);
-    let request = waiting_fetch_request(topic, &fetches, FETCH_BYTES, FETCH_WAIT_MS)
+    let request = waiting_fetch_request(topic, &fetches, FETCH_BYTES, wait_ms)
         .with_isolation_level(READ_COMMITTED);
     let response = client
         .send_to_broker(broker, &request, MAX_VERSION_BY_NAME)

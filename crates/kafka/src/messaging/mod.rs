@@ -230,7 +230,7 @@ impl MessageClient for MessagingClient {
             .with_timeout(TOPIC_CREATION_TIMEOUT);
         client.create_topics(&[new_topic]).await?;
         Ok(client
-            .wait_for_topic(&topic.name, topic.assignment.len())
+            .wait_for_topics(&[(&topic.name, topic.assignment.len())])
             .await?)
     }
 

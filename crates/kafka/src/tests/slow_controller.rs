@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
@@ -49,7 +49,15 @@ fn metadata(has_topic: bool) -> MetadataResponse {
 
 /// Returns a client of a broker that lists the topic only after it was asked to create it.
 fn client_of_broker(respond_to_creation: fn(&ReceivedRequest) -> Vec<u8>) -> KafkaClient {
-    let has_topic = AtomicBool::new(false);
+    client_of_broker_after(1, respond_to_creation)
+}
+
+/// Like [`client_of_broker`], but the topic appears only with that many requests to create it.
+fn client_of_broker_after(
+    creations: usize,
+    respond_to_creation: fn(&ReceivedRequest) -> Vec<u8>,
+) -> KafkaClient {
+    let requests = AtomicUsize::new(0);
     let broker = Fake::new(move |received| {
         Some(match received.key {
             ApiKey::ApiVersions => received.response(&offers(&[
@@ -58,9 +66,11 @@ fn client_of_broker(respond_to_creation: fn(&ReceivedRequest) -> Vec<u8>) -> Kaf
                 (ApiKey::CreateTopics, 5),
                 (ApiKey::DescribeConfigs, 4),
             ])),
-            ApiKey::Metadata => received.response(&metadata(has_topic.load(Ordering::SeqCst))),
+            ApiKey::Metadata => {
+                received.response(&metadata(requests.load(Ordering::SeqCst) >= creations))
+            }
             ApiKey::CreateTopics => {
-                has_topic.store(true, Ordering::SeqCst);
+                requests.fetch_add(1, Ordering::SeqCst);
                 respond_to_creation(received)
             }
             _ => {
@@ -75,17 +85,29 @@ fn client_of_broker(respond_to_creation: fn(&ReceivedRequest) -> Vec<u8>) -> Kaf
     KafkaClient::new(Arc::new(broker), bootstrap).with_timeout(SHORT_TIMEOUT)
 }
 
+fn refuse_as_existing(received: &ReceivedRequest) -> Vec<u8> {
+    let refusal = CreatableTopicResult::default()
+        .with_name(TopicName("t".into()))
+        .with_error_code(ResponseError::TopicAlreadyExists.code());
+    received.response(&CreateTopicsResponse::default().with_topics(vec![refusal]))
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_the_brokers_do_not_list_yet_is_waited_for() {
-    let client = client_of_broker(|received| {
-        let refusal = CreatableTopicResult::default()
-            .with_name(TopicName("t".into()))
-            .with_error_code(ResponseError::TopicAlreadyExists.code());
-        received.response(&CreateTopicsResponse::default().with_topics(vec![refusal]))
-    });
+    let client = client_of_broker(refuse_as_existing);
 
     let change = TopicChange::Ensure(topic_spec());
     apply_planned_change(&client, &change, &[]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_is_marked_for_deletion_is_requested_again_before_any_timeout() {
+    let client = client_of_broker_after(3, refuse_as_existing);
+    let began = tokio::time::Instant::now();
+
+    let change = TopicChange::Create(topic_spec());
+    apply_planned_change(&client, &change, &[]).await.unwrap();
+    assert!(began.elapsed() < SHORT_TIMEOUT, "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

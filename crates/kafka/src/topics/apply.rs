@@ -1,8 +1,10 @@
 //! Applies the planned changes of topics.
 
-use kafka_protocol::ResponseError;
-use tracing::debug;
+use std::time::Duration;
 
+use kafka_protocol::ResponseError;
+
+use sdtd_model::retry::Retry;
 use sdtd_plan_model::{TopicChange, TopicSpec};
 
 use super::comparison::{TopicFinding, compare_topics};
@@ -89,16 +91,23 @@ async fn apply_topic_change(
 /// Creates a topic, or corrects the existing one; fails if it has too many partitions or another
 /// replication factor.
 async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec, brokers: &[i32]) -> Result<()> {
-    match apply_differences(client, spec, brokers).await {
-        // A newly started broker lists its topics only after it has the controller's metadata.
-        Err(error) if error.is_refused_only_with(&[ResponseError::TopicAlreadyExists]) => {
-            if let Err(error) = wait_for_topic(client, &spec.name, spec.partitions).await {
-                debug!(%error, "the topic may have another number of partitions");
-            }
-            apply_differences(client, spec, brokers).await
-        }
-        done => done,
-    }
+    retry_while_name_is_taken(client, || apply_differences(client, spec, brokers)).await
+}
+
+/// Repeats an attempt to create topics while the controller says that one of them exists, although
+/// the broker lists none of that name. Either a new broker lacks the controller's metadata yet, or,
+/// with ZooKeeper, an earlier topic is still marked for deletion.
+pub(super) async fn retry_while_name_is_taken<T, F: Future<Output = Result<T>>>(
+    client: &KafkaClient,
+    attempt: impl FnMut() -> F,
+) -> Result<T> {
+    let is_taken =
+        |error: &BrokerError| error.is_refused_only_with(&[ResponseError::TopicAlreadyExists]);
+    Retry::new("create a topic", Duration::from_millis(50))
+        .growing_up_to(Duration::from_millis(500))
+        .within(client.timeout() * 3)
+        .run(attempt, is_taken)
+        .await
 }
 
 async fn apply_differences(client: &KafkaClient, spec: &TopicSpec, brokers: &[i32]) -> Result<()> {
@@ -122,7 +131,7 @@ async fn apply_differences(client: &KafkaClient, spec: &TopicSpec, brokers: &[i3
 
 async fn wait_for_topic(client: &KafkaClient, topic: &str, partitions: i32) -> Result<()> {
     let partitions = usize::try_from(partitions).unwrap_or(0);
-    client.wait_for_topic(topic, partitions).await
+    client.wait_for_topics(&[(topic, partitions)]).await
 }
 
 async fn alter_topic(client: &KafkaClient, topic: &str, change: ConfigAlteration) -> Result<()> {
@@ -135,13 +144,7 @@ async fn alter_topic(client: &KafkaClient, topic: &str, change: ConfigAlteration
 /// With ZooKeeper, Kafka itself places replicas only on live brokers. If there are too few, those
 /// that are off get the rest, and copy them when they are back.
 async fn create_topic(client: &KafkaClient, spec: &TopicSpec, brokers: &[i32]) -> Result<()> {
-    let mut topic = NewTopic {
-        name: spec.name.clone(),
-        partitions: spec.partitions,
-        replication: spec.replication,
-        assignment: Vec::new(),
-        config: spec.config.clone(),
-    };
+    let mut topic = NewTopic::from(spec);
     let refusal = match client.create_topics(std::slice::from_ref(&topic)).await {
         Err(error) if error.is_refused_only_with(&[ResponseError::InvalidReplicationFactor]) => {
             error

@@ -1,9 +1,10 @@
 //! Topics: listed, compared with the inventory, created, corrected and deleted.
 //!
 //! [`comparison`] is pure. Its findings become changes of a plan, and [`apply_planned_change`]
-//! applies each change.
+//! applies each change. [`BulkChanges`] applies many at once.
 
 mod apply;
+mod bulk;
 mod comparison;
 mod internal;
 mod limits;
@@ -30,6 +31,7 @@ use crate::members::client_of_service;
 use crate::resource_change::resource_change;
 
 pub use apply::apply_planned_change;
+pub(crate) use bulk::BulkChanges;
 pub use comparison::TopicFinding;
 #[cfg(test)]
 pub use comparison::compare_topics;

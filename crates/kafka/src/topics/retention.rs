@@ -8,7 +8,7 @@ use std::time::Duration;
 use sdtd_model::units::{format_rough_bytes, format_rough_duration};
 use sdtd_plan_model::TopicChange;
 
-use crate::admin::{ConfigResource, KafkaClient};
+use crate::admin::{ConfigEntry, ConfigResource, KafkaClient};
 use crate::wire::{BrokerError, Result};
 
 /// The brokers' keys for the retention, in the order of their precedence, with the unit of each.
@@ -52,10 +52,12 @@ pub(super) async fn describe_deletions(
     }
 
     let defaults = fetch_defaults(client).await?;
+    let topics = by_topic.keys().copied();
+    let mut configs = client.describe_existing_topics(topics, &TOPIC_KEYS).await?;
     let mut deletions = BTreeMap::new();
     for (topic, settings) in by_topic {
-        let resource = ConfigResource::Topic(topic.to_owned());
-        let before = fetch_settings(client, resource, &TOPIC_KEYS).await?;
+        let entries = configs.remove(&ConfigResource::Topic(topic.to_owned()));
+        let before = to_settings(entries.into_iter().flatten());
         let mut after = before.clone();
         for (_, (key, value)) in &settings {
             let value = value.or(defaults.get(*key));
@@ -67,26 +69,22 @@ pub(super) async fn describe_deletions(
     Ok(deletions)
 }
 
-async fn fetch_settings(
-    client: &KafkaClient,
-    resource: ConfigResource,
-    keys: &[&str],
-) -> Result<Settings> {
-    let entries = client.describe_configs(&[resource], keys).await?;
-    let entries = entries.into_values().flatten();
-    Ok(entries
+fn to_settings(entries: impl Iterator<Item = ConfigEntry>) -> Settings {
+    entries
         .filter_map(|entry| Some((entry.name, entry.value?)))
-        .collect())
+        .collect()
 }
 
 /// Fetches the retention of a topic without settings of its own, by the topic's keys.
 async fn fetch_defaults(client: &KafkaClient) -> Result<Settings> {
-    let metadata = client.fetch_metadata().await?;
+    let metadata = client.fetch_metadata_of(&[]).await?;
     let broker = metadata.brokers.first();
     let broker = broker.ok_or(BrokerError::NoBroker(Vec::new()))?;
     let mut keys = Vec::from(RETENTION_KEYS.map(|(key, _)| key));
     keys.extend(["log.cleanup.policy", "log.retention.bytes"]);
-    let mut of_broker = fetch_settings(client, ConfigResource::Broker(broker.id), &keys).await?;
+    let broker = [ConfigResource::Broker(broker.id)];
+    let configs = client.describe_configs(&broker, &keys).await?;
+    let mut of_broker = to_settings(configs.into_values().flatten());
 
     let max_age = RETENTION_KEYS.into_iter().find_map(|(key, unit)| {
         let number = of_broker.get(key)?.trim().parse::<i64>().ok()?;

@@ -7,6 +7,7 @@
 //! 3. An interruption starts nothing new, and lets running batches end.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem::discriminant;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -477,14 +478,46 @@ impl Executor {
     /// A role's wave ends at the first failure, and at an interruption, which counts as a failure.
     async fn apply_resource_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
-        for change in &wave.resources {
+        let is_same_kind = |a: &ResourceChange, b: &ResourceChange| {
+            a.service == b.service && discriminant(&a.change) == discriminant(&b.change)
+        };
+        for changes in wave.resources.chunk_by(is_same_kind) {
+            if problems == 0 || wave.role.is_none() {
+                problems += self.apply_changes_of_kind(wave, changes, completion).await;
+            }
+        }
+        problems
+    }
+
+    /// Applies changes of one service and kind, which must not be empty. Returns how many failed.
+    async fn apply_changes_of_kind(
+        &self,
+        wave: &Wave,
+        changes: &[ResourceChange],
+        completion: &CompletionTracker,
+    ) -> usize {
+        let find_driver = |change: &ResourceChange| self.prober.drivers.get(&change.action.driver);
+        let are_applied = match find_driver(&changes[0]) {
+            Some(driver) if !self.is_stopped() => {
+                let ResourceChange {
+                    action, service, ..
+                } = &changes[0];
+                let request = self.prober.driver_request(&action.action, service, None);
+                driver.try_to_apply_together(request, changes).await
+            }
+            _ => false,
+        };
+
+        let mut problems = 0;
+        for change in changes {
             // Data moves take hours, in many steps: the run can end safely between any two.
-            if wave.role.is_some() && self.is_stopped() {
+            if wave.role.is_some() && self.is_stopped() && !are_applied {
                 return problems + 1;
             }
 
             debug!(service = %change.service, change = %change.text, "applying a change");
-            let result = match self.prober.drivers.get(&change.action.driver) {
+            let result = match find_driver(change) {
+                Some(_) if are_applied => Ok(()),
                 Some(driver) => {
                     let driver_request =
                         self.prober

@@ -2,17 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use sdtd_model::batching::split_by_weight;
 use sdtd_plan_model::{MoveBatch, MovedPartition};
 
 use super::throttle::throttle_for_moves;
 
 /// How many bytes one batch copies at most, unless a single partition is larger.
 const MAX_BATCH_BYTES: u64 = 1 << 30;
-/// How many partitions a batch has at most. With more than 1,000 partitions, batches are larger:
-/// there are about 50.
-const MAX_BATCH_PARTITIONS: usize = 20;
-/// How many partitions a batch has at most if it copies nothing.
-const MAX_BATCH_PARTITIONS_WITHOUT_COPY: usize = 500;
+/// How many partitions a batch has at most, however small they are.
+const MAX_BATCH_PARTITIONS: u64 = 500;
 
 /// Creates a batch of moves, with a throttle if there is a throttle rate and the moves copy
 /// anything.
@@ -30,30 +28,19 @@ pub(super) fn split_into_batches(
     moves: Vec<MovedPartition>,
     throttle_rate: Option<u64>,
 ) -> Vec<MoveBatch> {
-    let max_partitions = MAX_BATCH_PARTITIONS.max(moves.len().div_ceil(50));
-    let (copied, order): (Vec<MovedPartition>, Vec<MovedPartition>) = moves
+    let (copied, reordered): (Vec<MovedPartition>, Vec<MovedPartition>) = moves
         .into_iter()
         .partition(|m| m.added_brokers().count() > 0);
 
-    let mut batches = Vec::new();
-    let mut batch = Vec::new();
-    let mut bytes = 0_u64;
-    for moved in copied {
-        let more = bytes.saturating_add(moved.copied_bytes());
-        if batch.len() >= max_partitions || !batch.is_empty() && more > MAX_BATCH_BYTES {
-            batches.push(create_batch(std::mem::take(&mut batch), throttle_rate));
-            bytes = 0;
-        }
-        bytes = bytes.saturating_add(moved.copied_bytes());
-        batch.push(moved);
-    }
-    if !batch.is_empty() {
-        batches.push(create_batch(batch, throttle_rate));
-    }
-
-    let chunks = order.chunks(MAX_BATCH_PARTITIONS_WITHOUT_COPY);
-    batches.extend(chunks.map(|chunk| create_batch(chunk.to_vec(), None)));
-    batches
+    let weigh = |moved: &MovedPartition| {
+        let min_bytes = MAX_BATCH_BYTES / MAX_BATCH_PARTITIONS;
+        moved.copied_bytes().max(min_bytes)
+    };
+    [&copied, &reordered]
+        .into_iter()
+        .flat_map(|moves| split_by_weight(moves, MAX_BATCH_BYTES, weigh))
+        .map(|moves| create_batch(moves.to_vec(), throttle_rate))
+        .collect()
 }
 
 /// Returns the indexes of the moved partitions, by topic.
@@ -72,4 +59,27 @@ pub(super) fn partitions_by_topic<'a>(
         partitions.dedup();
     }
     topics
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_partitions_move_in_few_batches_and_large_ones_by_their_bytes() {
+        let batch_lengths = |count, bytes| {
+            let moves = (0..count).map(|index| MovedPartition {
+                topic: "t".to_owned(),
+                index,
+                from: vec![1],
+                to: vec![2],
+                bytes,
+            });
+            let batches = split_into_batches(moves.collect(), Some(1));
+            assert!(batches.iter().all(|batch| batch.throttle.is_some()));
+            Vec::from_iter(batches.iter().map(|batch| batch.moves.len()))
+        };
+        assert_eq!(batch_lengths(700, 50), [500, 200]);
+        assert_eq!(batch_lengths(5, 400 << 20), [2, 2, 1]);
+    }
 }

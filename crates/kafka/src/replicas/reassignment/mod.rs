@@ -1,7 +1,7 @@
 //! Plans and applies moves of replicas between running brokers.
 //!
 //! 1. `planning.rs` queries the cluster, and lets `assign_replicas` decide. It returns changes:
-//!    batches of a few partitions, then an election of the preferred leaders.
+//!    batches of limited size, then an election of the preferred leaders.
 //! 2. [`apply_change`] makes one change. It sets a replication throttle if requested (KIP-73),
 //!    starts the moves (KIP-455), waits until every replica is in sync, and removes the throttle.
 //! 3. Each change is self-contained and idempotent: applying it again does nothing if it is

@@ -6,8 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::ResponseError;
-
 use sdtd_plan_model::{MovedPartition, ReplicationThrottle, ThrottledReplicas};
 
 use crate::admin::{
@@ -160,22 +158,17 @@ async fn update_throttle_lists(
     throttle: &ReplicationThrottle,
     update: impl Fn(&str, &BTreeSet<String>, &BTreeSet<String>) -> Option<BTreeSet<String>>,
 ) -> Result<()> {
-    for topic in throttle.topics() {
+    let topics = Vec::from_iter(throttle.topics());
+    let names = topics.iter().map(|topic| topic.as_str());
+    let keys = [LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS];
+    let found = client.describe_existing_topics(names, &keys).await?;
+
+    let mut all_changes = Vec::new();
+    for topic in topics {
         let resource = ConfigResource::Topic(topic.clone());
-        let of = std::slice::from_ref(&resource);
-        let found = match client
-            .describe_configs(
-                of,
-                &[LEADER_THROTTLED_REPLICAS, FOLLOWER_THROTTLED_REPLICAS],
-            )
-            .await
-        {
-            Err(e) if e.is_refused_only_with(&[ResponseError::UnknownTopicOrPartition]) => {
-                continue;
-            }
-            found => found?,
+        let Some(entries) = found.get(&resource) else {
+            continue;
         };
-        let entries = found.get(&resource).map_or(&[][..], Vec::as_slice);
 
         let mut changes = Vec::new();
         for (key, all) in [
@@ -199,9 +192,13 @@ async fn update_throttle_lists(
             });
         }
 
-        ignore_unknown_topic(alter_configs_if_any(client, &resource, &changes).await)?;
+        if !changes.is_empty() {
+            all_changes.push((resource, changes));
+        }
     }
-    Ok(())
+
+    let altered = client.alter_configs_of_all(&all_changes, AlterMode::Apply);
+    ignore_unknown_topic(altered.await)
 }
 
 /// Returns the throttle's brokers that are registered now. A dead broker keeps its rate until a

@@ -93,7 +93,7 @@ enum TopicsCommand {
         /// Set a topic setting (may be repeated).
         #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
         config: Vec<(String, String)>,
-        /// Remove a topic setting, so that the brokers' default counts again (may be repeated).
+        /// Remove a topic setting, so that the brokers' default applies again (may be repeated).
         #[arg(long, value_name = "KEY")]
         delete_config: Vec<String>,
     },
@@ -468,11 +468,15 @@ async fn confirm_and_change_topics(
             .await;
         check_no_new_changes(&changes, now)
             .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
-        for change in &changes {
-            service
-                .driver
-                .apply_change(service.driver_request(), change)
-                .await?;
+        let request = service.driver_request();
+        if !service
+            .driver
+            .try_to_apply_together(request, &changes)
+            .await
+        {
+            for change in &changes {
+                service.driver.apply_change(request, change).await?;
+            }
         }
         Ok(())
     })
