@@ -74,7 +74,7 @@ fn firewall_batches(
     found: &mut FoundOperations,
 ) -> Result<Vec<Batch>, PlanError> {
     let cluster = stage.context.cluster;
-    let known = &stage.context.state.addresses;
+    let sources = list_sources(stage, leavers);
     let mut batches = Vec::new();
     for host in hosts_of(cluster, leavers) {
         let (Some(facts), HostConnection::Ssh { .. }) = (facts.get(&host.name), &host.connection)
@@ -98,7 +98,7 @@ fn firewall_batches(
             Some(_) if host.leaving && !facts.dirs.contains_key(&paths.helper.folder) => continue,
             Some(firewall) => {
                 let mut files = render_files(stage, firewall, host, leavers)?;
-                files.push(hosts_file(stage, &paths, facts, known, leavers));
+                files.push(hosts_file(&paths, facts, &sources));
                 loading_steps(paths, facts, &files)
             }
             None => StepCollector {
@@ -196,26 +196,45 @@ fn by_family(networks: &[IpNet]) -> Value {
     json!({ "ip": ip, "ip6": ip6 })
 }
 
-fn hosts_file(
-    stage: &StageContext<'_>,
-    paths: &FirewallPaths,
-    facts: &HostFacts,
-    known: &KnownAddresses,
-    leavers: Leavers,
-) -> DesiredFile {
-    let mut hosts: Vec<&Host> = hosts_of(stage.context.cluster, leavers).collect();
-    hosts.sort_by_key(|host| &host.name);
+/// A host that every firewall admits.
+struct Source<'a> {
+    host: &'a Host,
+    is_off: bool,
+    /// Its addresses, separated by spaces.
+    addresses: String,
+}
 
+fn list_sources<'a>(stage: &'a StageContext<'_>, leavers: Leavers) -> Vec<Source<'a>> {
+    let context = stage.context;
+    let sources = hosts_of(context.cluster, leavers).map(|host| Source {
+        host,
+        is_off: !context.facts.contains_key(&host.name),
+        addresses: source_addresses(stage, &context.state.addresses, host).join(" "),
+    });
+    let mut sources: Vec<_> = sources.collect();
+    sources.sort_by_key(|source| &source.host.name);
+    sources
+}
+
+/// A host that is off keeps the addresses that this firewall admits already.
+fn hosts_file(paths: &FirewallPaths, facts: &HostFacts, sources: &[Source<'_>]) -> DesiredFile {
     let mut text = String::new();
-    for host in hosts {
-        let admitted = paths.admitted_addresses(facts, &host.name);
-        let is_off = !stage.context.facts.contains_key(&host.name);
-        let addresses = if is_off && admitted.contains(&host.address.as_str()) {
-            admitted.join(" ")
-        } else {
-            source_addresses(stage, known, host).join(" ")
-        };
-        text += &format!("{} {addresses}\n", host.name);
+    for Source {
+        host,
+        is_off,
+        addresses,
+    } in sources
+    {
+        let kept = is_off
+            .then(|| paths.admitted_addresses(facts, &host.name))
+            .filter(|admitted| admitted.contains(&host.address.as_str()))
+            .map(|admitted| admitted.join(" "));
+        text.extend([
+            host.name.as_str(),
+            " ",
+            kept.as_ref().unwrap_or(addresses),
+            "\n",
+        ]);
     }
     DesiredFile {
         is_internal: false,

@@ -49,11 +49,15 @@ enum HistoryCommand {
 /// # Errors
 /// When there is no such run, or a log can't be read.
 pub fn run_history_command(global: &GlobalArgs, args: &HistoryArgs) -> Result<(), CommandFailure> {
-    let past = list_runs(&UserFolders::find()?.state, args.cluster.as_deref())?;
+    let newest_first = list_runs(&UserFolders::find()?.state, args.cluster.as_deref())?;
     match &args.what {
-        None => print_runs(global, &past[past.len().saturating_sub(args.last)..]),
+        None => {
+            let mut past: Vec<PastRun> = newest_first.take(args.last).collect();
+            past.reverse();
+            print_runs(global, &past)
+        }
         Some(HistoryCommand::Show { id, timings }) => {
-            let past_run = find_run(&past, id.as_deref())?;
+            let past_run = &find_run(newest_first, id.as_deref())?;
             if *timings {
                 print_timings(global, &past_run.log)
             } else {
@@ -63,32 +67,39 @@ pub fn run_history_command(global: &GlobalArgs, args: &HistoryArgs) -> Result<()
     }
 }
 
-/// Lists earlier runs, oldest first. Skips unreadable logs and runs of `sdtd plan`.
-fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>> {
+/// Lists earlier runs, newest first, and reads each log only when its run is asked for. Skips
+/// unreadable logs and runs of `sdtd plan`.
+fn list_runs<'a>(
+    state: &Path,
+    cluster: Option<&'a str>,
+) -> anyhow::Result<impl Iterator<Item = PastRun> + use<'a>> {
     let describe_error = || format!("can't read {}", state.display());
-    let mut all = Vec::new();
     let clusters = match std::fs::read_dir(state) {
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(all),
-        other => other.with_context(describe_error)?,
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => None,
+        other => Some(other.with_context(describe_error)?),
     };
 
-    for entry in clusters {
+    let mut logs = Vec::new();
+    for entry in clusters.into_iter().flatten() {
         let dir = entry.with_context(describe_error)?.path();
-        let logs = report::list_logs(&dir)
-            .inspect_err(|error| debug!(?dir, %error, "could not list the logs"))
-            .unwrap_or_default();
-        all.extend(logs.into_iter().filter_map(report::summarize_run));
+        let of_cluster = report::list_logs(&dir)
+            .inspect_err(|error| debug!(?dir, %error, "could not list the logs"));
+        logs.extend(of_cluster.unwrap_or_default());
     }
 
-    all.retain(|run| cluster.is_none_or(|name| run.cluster == name));
-    all.sort_by(|a, b| (a.time, &a.run).cmp(&(b.time, &b.run)));
-    Ok(all)
+    // A log is named after its run's ID, which begins with the time.
+    logs.sort_by(|a, b| b.file_name().cmp(&a.file_name()));
+    let runs = logs.into_iter().filter_map(report::summarize_run);
+    Ok(runs.filter(move |run| cluster.is_none_or(|name| run.cluster == name)))
 }
 
 /// Finds the latest run whose id begins with `id`. Without an id, it returns the latest run.
-fn find_run<'a>(past: &'a [PastRun], id: Option<&str>) -> Result<&'a PastRun, CommandFailure> {
-    let matches_id = |run: &&PastRun| id.is_none_or(|id| run.run.starts_with(id));
-    past.iter().rev().find(matches_id).ok_or_else(|| {
+fn find_run(
+    mut newest_first: impl Iterator<Item = PastRun>,
+    id: Option<&str>,
+) -> Result<PastRun, CommandFailure> {
+    let matches_id = |run: &PastRun| id.is_none_or(|id| run.run.starts_with(id));
+    newest_first.find(matches_id).ok_or_else(|| {
         let problem = match id {
             Some(id) => Problem::new(
                 ErrorCode::InvalidArgument,
