@@ -41,6 +41,11 @@ def fresh(nodes=5):
     lab("up", "--nodes", str(nodes))
 
 
+def limit_link(mbit: int) -> None:
+    """Limits what this machine sends to all hosts together, until the lab is down. The hosts reach each other at full speed."""
+    run("tc", "qdisc", "replace", "dev", "sdtdlab0", "root", "tbf", "rate", f"{mbit}mbit", "burst", "64kb", "latency", "50ms")
+
+
 def alone():
     """Takes the lab's lock, as the lab's tests do. The lock is held as long as the returned file is open."""
     file = open("/tmp/sdtd-lab-user.lock", "w")
