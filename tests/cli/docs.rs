@@ -256,12 +256,19 @@ fn each_service_has_a_page_in_the_same_form_whose_inventory_plans() {
         if service.descriptor.roles.is_empty() {
             continue;
         }
-        let page = read(&format!("docs/services/{name}.md"));
+        // A small service is on the page of the one that it belongs to.
+        let (page, nth_block) = match name.as_str() {
+            "hbase-gateway" => ("hbase", 1),
+            "telegraf" => ("influxdb", 1),
+            "keepalived" => ("haproxy", 2),
+            own => (own, 1),
+        };
+        let page = read(&format!("docs/services/{page}.md"));
         let form = ["Deploy", "Use it", "Settings", "If a host dies", "Limits"];
         let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
         assert_eq!(headings.collect::<Vec<_>>(), form, "{name}");
 
-        let block = page.split("```yaml").nth(1).unwrap();
+        let block = page.split("```yaml").nth(nth_block).unwrap();
         let (_, block) = block.split_once('\n').unwrap();
         let mut inventory = block.split("```").next().unwrap().to_owned();
         if !inventory.contains("hosts:") {

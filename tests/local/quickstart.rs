@@ -188,7 +188,7 @@ fn printed_commands(output: &str) -> Vec<&str> {
 /// Asserts that this test runs every command that the README shows for the quick start's cluster.
 fn assert_readme_shows_only(printed: &[&str]) {
     let readme = read(&project_path("README.md"));
-    let block = &blocks(&readme)[1];
+    let block = &blocks(&readme)[2];
     for command in block.commands.lines().map(without_comment) {
         let is_printed = printed.contains(&command) || command.starts_with("export PATH=");
         assert!(is_printed, "the quick start does not print `{command}`");

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct ConnectorEngineSpec {
     /// The hook that creates, changes and removes connectors, on any host of the service.
-    /// `docs/design/connectors.md` describes the protocol.
+    /// `crates/plan-model/src/connector_model.rs` defines its requests and responses.
     pub agent: String,
     /// The upstream key that is set to a connector's `class`.
     pub class_key: String,

@@ -342,8 +342,12 @@ fn describe_value_type(schema: &Json) -> String {
         return descriptions.join(" or ");
     }
     match schema["format"].as_str() {
-        Some(Seconds::FORMAT) => return "a [duration](units.md)".to_owned(),
-        Some(Mebibytes::FORMAT) => return "a [size](units.md)".to_owned(),
+        Some(Seconds::FORMAT) => {
+            return "a [duration](limits.md#sizes-rates-and-durations)".to_owned();
+        }
+        Some(Mebibytes::FORMAT) => {
+            return "a [size](limits.md#sizes-rates-and-durations)".to_owned();
+        }
         _ => {}
     }
 

@@ -676,7 +676,7 @@ pub struct StatusProbes {
     #[serde(default)]
     pub counted: Option<String>,
     /// The probe whose captured value is JSON about all connectors and the instance's own tasks, as
-    /// in `docs/design/connectors.md`. For services that run `connectors`.
+    /// in `crates/plan-model/src/connector_model.rs`. For services that run `connectors`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectors: Option<Probe>,
     /// The probe whose captured value is JSON about all jobs, as in `docs/design/jobs.md`. The

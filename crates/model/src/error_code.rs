@@ -869,8 +869,8 @@ error_codes! {
     }
     MalformedMessage "SDTD-TOPIC-10" {
         title: "A line of input is not a message",
-        cause: "It does not have the format that `sdtd produce` was given. The lines before it were sent, none after it.",
-        remedy: "Correct the line. Of a file, nothing was sent; of a pipe, send the rest. To send each line as it is, use `--raw`.",
+        cause: "It does not have the format that `sdtd produce` was given.",
+        remedy: "Correct the line. Of a file, nothing was sent; of a pipe, the lines before it were, so send the rest. To send each line as it is, use `--raw`.",
     }
     TopicUnlisted "SDTD-TOPIC-11" {
         title: "A topic is no longer in the inventory",
@@ -984,7 +984,7 @@ error_codes! {
     BackupIncomplete "SDTD-BACKUP-07" {
         title: "A backup or a restore leaves something out",
         cause: "A service has data but no backup hook, or a store could not save or restore something as it was.",
-        remedy: "For a table that a restore has left out, remove the cause, and restore it with `--only`. `docs/guides/backup.md` lists what backups hold.",
+        remedy: "For a table that a restore has left out, remove the cause, and restore it with `--only`. `docs/reference/backups.md` lists what backups hold.",
     }
     RestoreUnfinished "SDTD-BACKUP-08" {
         title: "A restore was cut off while it replaced a store's data",

@@ -1,6 +1,6 @@
 //! Sizes, rates and durations, as users write and read them.
 //!
-//! `docs/reference/units.md` has the notation. It is the same in the inventory, in descriptors and
+//! `docs/reference/limits.md` has the notation. It is the same in the inventory, in descriptors and
 //! on the command line. Only three things depend on the key, so they are the caller's choice:
 //!
 //! 1. whether `K`, `M` and `G` count in 1000 or in 1024 ([`SizeBase`]),

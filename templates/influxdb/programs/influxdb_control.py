@@ -57,7 +57,7 @@ DROPPING_SECONDS = 600
 DAY_SECONDS = 86_400
 MIN_TIME_NS = -(2**63) + 2
 RESTORE = "sdtd restore --only influxdb --replace loads a backup"
-READ_AGAIN = "no server has all points, so let it read its topics again, as docs/services/telegraf.md#skipped-messages shows"
+READ_AGAIN = "no server has all points, so let it read its topics again, as docs/services/influxdb.md#skipped-messages shows"
 
 
 class QueryError(Exception):

@@ -227,7 +227,7 @@ pub(crate) const TOP_LEVEL: &[InventoryKey] = &[
     inventory_key(
         "charts",
         InventoryKeyType::Charts,
-        "The live charts on the dashboard's page Charts, by title; see [Draw a live chart](../guides/charts.md).",
+        "The live charts on the dashboard's page Charts, by title; see [Draw a live chart](../guides/connectors.md#draw-a-live-chart).",
     ),
     inventory_key(
         "security",
@@ -252,7 +252,7 @@ pub(crate) const TOP_LEVEL: &[InventoryKey] = &[
     inventory_key(
         "firewall",
         InventoryKeyType::SwitchOrMapping(FIREWALL),
-        "Refuses everyone but the cluster's hosts, the machines that run sdtd, and the clients that you name; `on` if not given. See [Keep strangers out](../guides/firewall.md).",
+        "Refuses everyone but the cluster's hosts, the machines that run sdtd, and the clients that you name; `on` if not given. See [Choose who may connect](../guides/firewall.md).",
     ),
     inventory_key(
         "jobs",

@@ -23,7 +23,7 @@ once, without contacting a host.
 - A value may contain `${NAME}` or `${NAME:-default}`, taken from the secrets or the environment; `$$` is a dollar sign. Within
   `{ … }` and `[ … ]`, quote it: `\"${NAME}\"`. Values from the secrets are hidden in messages and logs. Values from the
   environment are hidden under `env`, and where the variable or its key has a name such as `TOKEN` or `password`.
-- [Sizes and times](units.md) need a unit: `256M`, `1.5G` (M is 1024 × 1024 bytes), `90s`, `1d`.
+- [Sizes and times](limits.md#sizes-rates-and-durations) need a unit: `256M`, `1.5G` (M is 1024 × 1024 bytes), `90s`, `1d`.
 - Paths on your machine (`key`, `config` under `ssh`, `package`, `root`, `files`) may begin with `~`; relative paths begin at
   the inventory's folder. Paths on the hosts (`data`) must be full paths.
 - YAML anchors, aliases and merge keys (`<<`) work. Texts stay as written: `3.10` is not 3.1, `no` is not false.

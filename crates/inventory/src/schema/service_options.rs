@@ -358,6 +358,7 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
         min,
         max,
         odd,
+        standby_with,
         ..
     } = &spec.count
     else {
@@ -373,7 +374,12 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
     let at_most = max.map_or_else(String::new, |max| format!(", at most {max}"));
     let default = default.map_or_else(
         || " Required.".to_owned(),
-        |default| format!(" {default} if not given, or as many as the hosts allow."),
+        |default| match standby_with {
+            Some(service) => format!(
+                " If not given, 2 on three or more hosts over SSH, which needs `{service}`; else {default}."
+            ),
+            None => format!(" {default} if not given, or as many as the hosts allow."),
+        },
     );
 
     // With other settings, the same key may count another role.
