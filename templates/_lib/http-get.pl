@@ -12,7 +12,7 @@ for my $address (split ' ', $addresses) {
     alarm 4;
     my $body = eval {
         my $socket = IO::Socket::INET->new($address) or die;
-        print $socket "GET $path HTTP/1.0\r\n\r\n";
+        print $socket "GET $path HTTP/1.0\r\nHost: $address\r\n\r\n";
         local $/;
         <$socket> =~ /^\S+ 200.*?\r\n\r\n(.*)/s ? $1 : undef;
     };

@@ -330,6 +330,7 @@ roles:
       - *client-log
       - *client-run
       - { template: _lib/webhdfs.pl, path: "{{ paths.config }}/client/webhdfs.pl", on_change: nothing }
+      - { template: _lib/http-get.pl, path: "{{ paths.config }}/datanode/http-get.pl", on_change: nothing }
       - { template: files/java.sh.j2, path: "{{ paths.config }}/java.sh", on_change: nothing }
       - { template: programs/HdfsBackup.java, path: "{{ paths.config }}/src/HdfsBackup.java", on_change: nothing }
       - { template: programs/DumpedEntry.java, path: "{{ paths.config }}/src/DumpedEntry.java", on_change: nothing }
@@ -362,6 +363,7 @@ roles:
       before:
         - &copied { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"MissingBlocks" : 0,.*"UnderReplicatedBlocks" : (0),', otherwise: "blocks are missing or under-replicated, or no NameNode is active" } } } }
         - others: *registered
+      drain: { after_start: hooks/settle.sh, within: 300 }
       within: 900
     lifecycle: { replicated_data: {} }
     status:

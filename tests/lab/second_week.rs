@@ -70,7 +70,10 @@ topics: { velib-stations: { partitions: 10 } }
     producer.assert_all_are_stored();
 
     lab.run(&["loop", "pi5", "/mnt/ssd", SSD_MB]);
-    run_stage(&cli, "sdtd replace pi1 --with pi5=pi5.local");
+    // Each service restarts in turn, which takes longer than other stages may.
+    let replace = "sdtd replace pi1 --with pi5=pi5.local --yes";
+    let replaced = run_with_timeout(&mut cli.shell(replace), 2400).assert_success();
+    report_progress(&format!("{replace}: {:.0?}", replaced.took));
     run_stage(&cli, "sdtd status && sdtd plan --check");
 
     producer.finish();
