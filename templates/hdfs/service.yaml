@@ -362,6 +362,8 @@ roles:
     restart:
       before:
         - &copied { any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"MissingBlocks" : 0,.*"UnderReplicatedBlocks" : (0),', otherwise: "blocks are missing or under-replicated, or no NameNode is active" } } } }
+        # A block whose copy is ordered no longer counts as under-replicated, although that copy may have failed.
+        - any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"PendingReplicationBlocks" : (0),', otherwise: blocks are still being copied } } }
         - others: *registered
       drain: { after_start: hooks/settle.sh, within: 300 }
       within: 900

@@ -4,12 +4,14 @@
 # This never fails: the gate of the next restart guards the data, and a dead DataNode leaves nothing to wait for.
 ask() { perl "$SDTD_CONFIG/datanode/http-get.pl" "$1" "/jmx?qry=Hadoop:service=$2" 2>/dev/null; }
 namenodes=$(sed -n 's|.*<name>dfs.namenode.http-address[^<]*</name><value>\(.*\)</value>.*|\1|p' "$SDTD_CONFIG/datanode/hdfs-site.xml")
+has() { printf '%s\n' "$state" | grep -q "$1"; }
 
 is_settled() {
     ask "$SDTD_ADDRESS:$SDTD_PORT_BLOCKS_HTTP" DataNode,name=DataNodeInfo | grep -q RUNNING || return 1
     for namenode in $namenodes; do
         ask "$namenode" NameNode,name=NameNodeStatus | grep -q '"State" : "active"' || continue
-        ask "$namenode" NameNode,name=FSNamesystemState | grep -qE '"UnderReplicatedBlocks" : 0,|"NumDeadDataNodes" : [1-9]'
+        state=$(ask "$namenode" NameNode,name=FSNamesystemState)
+        has '"NumDeadDataNodes" : [1-9]' || { has '"UnderReplicatedBlocks" : 0,' && has '"PendingReplicationBlocks" : 0,'; }
         return
     done
 }
