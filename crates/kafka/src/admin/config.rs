@@ -231,7 +231,7 @@ impl KafkaClient {
                 BrokerRefusal::from_code(what, r.error_code, r.error_message.as_deref())
             }));
         }
-        check_refusals(refusals.into_iter())
+        check_refusals(refusals)
     }
 
     /// Like [`Self::describe_configs`], for topics. Those that do not exist are left out.
