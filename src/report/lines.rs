@@ -140,7 +140,7 @@ pub(super) fn wave_started(wave: &str, batches: usize) -> String {
     format!(
         "{}  {}",
         strong(&remove_control_characters(wave)),
-        faint(&count_noun(batches, "batch"))
+        faint(&count_noun(batches, "part"))
     )
 }
 

@@ -276,6 +276,13 @@ roles:
               that have them, run `sdtd restore --from FOLDER --replace`, or delete those files with `hdfs fsck / -delete`
         - http:
             port: names-http
+            path: "/jmx?qry=Hadoop:service=NameNode,name=*State"
+            pattern: '"(?:HighestPriorityLowRedundancyReplicatedBlocks" : 0|NumLiveDataNodes" : [01]),'
+            otherwise: >-
+              blocks have a single replica, and should have more. HDFS copies them within minutes;
+              if it does not, `hdfs dfsadmin -report` shows which DataNode is dead or full
+        - http:
+            port: names-http
             path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem"
             pattern: '"TransactionsSinceLastCheckpoint" : (-?\d{1,7}),'
             otherwise: >-
@@ -365,7 +372,7 @@ roles:
         # A block whose copy is ordered no longer counts as under-replicated, although that copy may have failed.
         - any_of_role: { role: namenode, probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem", pattern: '(?s)"tag.HAState" : "active".*"PendingReplicationBlocks" : (0),', otherwise: blocks are still being copied } } }
         - others: *registered
-      drain: { after_start: hooks/settle.sh, within: 300 }
+      drain: { after_start: hooks/settle.sh, within: 900 }
       within: 900
     lifecycle: { replicated_data: {} }
     status:

@@ -190,7 +190,7 @@ impl TerminalReporter {
         let text = format!(
             "{}/{}{failed}",
             progress.ended,
-            style::count_noun(progress.batches, "batch")
+            style::count_noun(progress.batches, "part")
         );
         self.set_row(RowKey::Status, RowStyle::Title, wave, &text);
     }

@@ -1,20 +1,39 @@
 #!/bin/sh
 # Waits after a restart until all blocks have their replicas again. A file that was open loses the replica on this DataNode, and
 # may be left with one. Its first copy to here fails while the stale replica exists, and the NameNode retries after one or two minutes.
-# This never fails: the gate of the next restart guards the data, and a dead DataNode leaves nothing to wait for.
 ask() { perl "$SDTD_CONFIG/datanode/http-get.pl" "$1" "/jmx?qry=Hadoop:service=$2" 2>/dev/null; }
 namenodes=$(sed -n 's|.*<name>dfs.namenode.http-address[^<]*</name><value>\(.*\)</value>.*|\1|p' "$SDTD_CONFIG/datanode/hdfs-site.xml")
+began=$(date +%s)
 has() { printf '%s\n' "$state" | grep -q "$1"; }
+has_waited() { [ $(($(date +%s) - began)) -ge "$1" ]; }
 
-is_settled() {
-    ask "$SDTD_ADDRESS:$SDTD_PORT_BLOCKS_HTTP" DataNode,name=DataNodeInfo | grep -q RUNNING || return 1
-    for namenode in $namenodes; do
-        ask "$namenode" NameNode,name=NameNodeStatus | grep -q '"State" : "active"' || continue
-        state=$(ask "$namenode" NameNode,name=FSNamesystemState)
-        has '"NumDeadDataNodes" : [1-9]' || { has '"UnderReplicatedBlocks" : 0,' && has '"PendingReplicationBlocks" : 0,'; }
-        return
-    done
+has_all_possible_replicas() {
+    # A dead DataNode leaves nothing to wait for.
+    has '"NumDeadDataNodes" : [1-9]' && return
+    has '"PendingReplicationBlocks" : 0,' || return
+    has '"UnderReplicatedBlocks" : 0,' && return
+    # A file can ask for more replicas than there are DataNodes.
+    has '"NumLiveDataNodes" : 1,' || { has_waited 180 && has '"HighestPriorityLowRedundancyReplicatedBlocks" : 0,'; }
 }
 
-deadline=$(($(date +%s) + 180))
-until is_settled || [ "$(date +%s)" -ge "$deadline" ]; do sleep 2; done
+is_settled() {
+    cause="this DataNode has not registered with a NameNode"
+    ask "$SDTD_ADDRESS:$SDTD_PORT_BLOCKS_HTTP" DataNode,name=DataNodeInfo | grep -q RUNNING || return
+    cause="no NameNode is active"
+    for namenode in $namenodes; do
+        ask "$namenode" NameNode,name=NameNodeStatus | grep -q '"State" : "active"' || continue
+        cause="blocks still lack replicas; \`hdfs fsck /\` names their files, and \`hdfs dfsadmin -report\` shows whether a disk is full"
+        state=$(ask "$namenode" 'NameNode,name=*State')
+        has_all_possible_replicas
+        return
+    done
+    return 1
+}
+
+until is_settled; do
+    if has_waited 840; then
+        echo "$cause" >&2
+        exit 1
+    fi
+    sleep 2
+done

@@ -26,7 +26,8 @@ pub(super) fn is_unit_file(path: &str) -> bool {
     path.ends_with(".service") || path.ends_with("/ctl")
 }
 
-/// Returns a line for each role whose settings change, and one for changed topics and logins.
+/// Returns the changed settings of each role, and the changed topics and logins. Roles with the same
+/// changes share a line.
 pub(super) fn change_lines(plan: &Plan) -> Vec<String> {
     let mut names_by_subject: IndexMap<String, IndexSet<String>> = IndexMap::new();
     for wave in &plan.waves {
@@ -56,9 +57,14 @@ pub(super) fn change_lines(plan: &Plan) -> Vec<String> {
         }
     }
 
-    let lines = names_by_subject.into_iter();
+    let mut subjects_by_names: IndexMap<String, Vec<String>> = IndexMap::new();
+    for (subject, names) in names_by_subject {
+        let names = join_first(names, MAX_LISTED_NAMES, ", ");
+        subjects_by_names.entry(names).or_default().push(subject);
+    }
+    let lines = subjects_by_names.into_iter();
     lines
-        .map(|(subject, names)| format!("{subject}: {}", join_first(names, MAX_LISTED_NAMES, ", ")))
+        .map(|(names, subjects)| format!("{}: {names}", subjects.join(", ")))
         .collect()
 }
 
@@ -110,10 +116,21 @@ fn list_changed_settings(step: &Step) -> Vec<String> {
     let changed = || before.symmetric_difference(&after);
     let name = path.rsplit('/').next().unwrap_or_default();
     if is_unit_file(path) {
-        return Vec::from_iter(changed().next().map(|_| "how it is started".to_owned()));
+        let heaps = [&before, &after].map(|lines| lines.iter().find_map(|line| heap_option(line)));
+        let what = match heaps {
+            [Some(old), Some(new)] if old != new => "heap",
+            _ => "how it is started",
+        };
+        return Vec::from_iter(changed().next().map(|_| what.to_owned()));
     }
     let keys = changed().map(|line| key_of_line(line).unwrap_or(name).to_owned());
     keys.collect()
+}
+
+/// Returns the size in a command line's `-Xmx`.
+fn heap_option(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("-Xmx")?;
+    rest.split(|c: char| !c.is_ascii_alphanumeric()).next()
 }
 
 /// Returns the key in a line of properties, YAML, or Hadoop's XML.

@@ -5,6 +5,7 @@
 //!
 //! Paths, reasons and names may come from hosts. [`push_line`] keeps them from forging a line.
 
+use std::collections::HashSet;
 use std::fmt::Write as _;
 
 use similar::{ChangeTag, TextDiff};
@@ -120,6 +121,27 @@ fn waves_text(plan: &Plan, detail: PlanDetail) -> String {
     let mut out = String::new();
     for wave in &plan.waves {
         write_wave(&mut out, plan, wave, detail);
+    }
+    if detail == PlanDetail::Usual {
+        return without_repeated_diffs(&out);
+    }
+    out
+}
+
+/// Shortens each diff whose changed lines were all shown before. One new address changes dozens of files.
+fn without_repeated_diffs(waves: &str) -> String {
+    const DIFF_INDENT: &str = "      ";
+    let lines = Vec::from_iter(waves.lines());
+    let (mut out, mut shown) = (String::new(), HashSet::<&str>::new());
+    for step in lines.chunk_by(|_, next| next.starts_with(DIFF_INDENT)) {
+        let is_change = |line: &&&str| line[DIFF_INDENT.len()..].starts_with(['-', '+']);
+        let known_count = shown.len();
+        shown.extend(step[1..].iter().filter(is_change));
+        let _ = if step.len() > 1 && shown.len() == known_count {
+            writeln!(out, "{}: as above", step[0])
+        } else {
+            writeln!(out, "{}", step.join("\n"))
+        };
     }
     out
 }

@@ -349,7 +349,7 @@ impl Prober {
         match dialled {
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                Err(format!("port `{port}` is closed"))
+                Err(format!("nothing listens on port `{port}`"))
             }
             Ok(Err(error)) => Err(format!("port {number} does not answer: {error}")),
             Err(_) => Err(format!("port {number} does not answer")),
