@@ -59,7 +59,7 @@ impl MessagePrinter {
     pub fn new(options: PrinterOptions) -> Self {
         Self {
             options,
-            output: BufWriter::new(io::stdout()),
+            output: BufWriter::with_capacity(64 << 10, io::stdout()),
             write_result: Ok(()),
             line: String::new(),
             counts: PrintCounts::default(),

@@ -110,6 +110,11 @@ impl MessageFormat {
 /// Appends bytes to `line` as text, with control characters and invalid UTF-8 as escapes such as
 /// `\n` and `\xff`.
 pub fn write_escaped(bytes: &[u8], line: &mut String) {
+    if is_surely_harmless(bytes)
+        && let Ok(text) = str::from_utf8(bytes)
+    {
+        return line.push_str(text);
+    }
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
             if can_disturb_terminal(character) {
@@ -126,6 +131,13 @@ pub fn write_escaped(bytes: &[u8], line: &mut String) {
 #[must_use]
 pub fn can_disturb_terminal(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Whether no byte begins a character that [can disturb a terminal](can_disturb_terminal). Without
+/// an early exit, the compiler tests many bytes at once.
+fn is_surely_harmless(bytes: &[u8]) -> bool {
+    let is_suspect = |byte: u8| (byte < b' ') | (byte == 0x7f) | (byte == 0xc2) | (byte == 0xe2);
+    !bytes.iter().fold(false, |any, byte| any | is_suspect(*byte))
 }
 
 /// Appends a message to `line` as JSON, and also escapes the control characters that JSON itself
@@ -147,7 +159,11 @@ fn write_json(message: &StoredMessage, line: &mut String) {
         headers: headers.collect(),
     };
 
-    for character in serde_json::to_string(&document).unwrap_or_default().chars() {
+    let json = serde_json::to_string(&document).unwrap_or_default();
+    if is_surely_harmless(json.as_bytes()) {
+        return line.push_str(&json);
+    }
+    for character in json.chars() {
         if can_disturb_terminal(character) {
             let _ = write!(line, "\\u{:04x}", u32::from(character));
         } else {
@@ -227,6 +243,13 @@ mod tests {
                 parse_json(json.as_bytes()).unwrap().content,
                 message.content
             );
+        }
+    }
+
+    #[test]
+    fn no_disturbing_character_is_taken_for_harmless() {
+        for character in ('\0'..=char::MAX).filter(|c| can_disturb_terminal(*c)) {
+            assert!(!is_surely_harmless(format!("a{character}").as_bytes()));
         }
     }
 

@@ -338,8 +338,8 @@ async fn send_and_receive(stream: &mut BoxedStream, frame: &[u8]) -> io::Result<
     read_frame(stream).await
 }
 
-/// Reads one frame of 4 bytes to 32 MiB. The announced length is not trusted: memory grows only
-/// with what arrives.
+/// Reads one frame of 4 bytes to 32 MiB. The announced length is not trusted: beyond a usual fetch,
+/// memory grows only with what arrives.
 pub(crate) async fn read_frame(stream: &mut BoxedStream) -> io::Result<Bytes> {
     let length = stream.read_i32().await?;
     let length = usize::try_from(length)
@@ -347,7 +347,7 @@ pub(crate) async fn read_frame(stream: &mut BoxedStream) -> io::Result<Bytes> {
         .filter(|n| (4..=MAX_FRAME_BYTES).contains(n))
         .ok_or_else(|| invalid_data(format!("a frame of {length} bytes")))?;
 
-    let mut body = Vec::new();
+    let mut body = Vec::with_capacity(length.min(4 << 20));
     stream.take(length as u64).read_to_end(&mut body).await?;
     if body.len() < length {
         return Err(io::ErrorKind::UnexpectedEof.into());
