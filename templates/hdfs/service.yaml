@@ -276,13 +276,6 @@ roles:
               that have them, run `sdtd restore --from FOLDER --replace`, or delete those files with `hdfs fsck / -delete`
         - http:
             port: names-http
-            path: "/jmx?qry=Hadoop:service=NameNode,name=*State"
-            pattern: '"(?:HighestPriorityLowRedundancyReplicatedBlocks" : 0|NumLiveDataNodes" : [01]),'
-            otherwise: >-
-              blocks have a single replica, and should have more. HDFS copies them within minutes;
-              if it does not, `hdfs dfsadmin -report` shows which DataNode is dead or full
-        - http:
-            port: names-http
             path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem"
             pattern: '"TransactionsSinceLastCheckpoint" : (-?\d{1,7}),'
             otherwise: >-
@@ -295,7 +288,8 @@ roles:
           blocks: '"BlocksTotal" ?: ?(\d+)'
           missing_blocks: '"MissingBlocks" ?: ?(\d+)'
           under_replicated: '"UnderReplicatedBlocks" ?: ?(\d+)'
-        limits: { missing_blocks: 0 }
+          blocks_down_to_one_replica: '"HighestPriorityLowRedundancyReplicatedBlocks" ?: ?(\d+)'
+        limits: { missing_blocks: 0, blocks_down_to_one_replica: 0 }
     verify: [*state]
   # The failover controller (ZKFC) monitors its host's NameNode, and makes it active if it wins the election in ZooKeeper.
   failover:

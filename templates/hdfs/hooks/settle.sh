@@ -1,6 +1,6 @@
 #!/bin/sh
 # Waits after a restart until all blocks have their replicas again. A file that was open loses the replica on this DataNode, and
-# may be left with one. Its first copy to here fails while the stale replica exists, and the NameNode retries after one or two minutes.
+# may be left with one. A copy to here fails until a block report has removed the stale replica, and the NameNode retries after a minute or two.
 ask() { perl "$SDTD_CONFIG/datanode/http-get.pl" "$1" "/jmx?qry=Hadoop:service=$2" 2>/dev/null; }
 namenodes=$(sed -n 's|.*<name>dfs.namenode.http-address[^<]*</name><value>\(.*\)</value>.*|\1|p' "$SDTD_CONFIG/datanode/hdfs-site.xml")
 began=$(date +%s)
@@ -13,7 +13,8 @@ has_all_possible_replicas() {
     has '"PendingReplicationBlocks" : 0,' || return
     has '"UnderReplicatedBlocks" : 0,' && return
     # A file can ask for more replicas than there are DataNodes.
-    has '"NumLiveDataNodes" : 1,' || { has_waited 180 && has '"HighestPriorityLowRedundancyReplicatedBlocks" : 0,'; }
+    has '"NumLiveDataNodes" : 1,' && return
+    has_waited 300 && ask "$namenode" NameNode,name=FSNamesystem | grep -q '"HighestPriorityLowRedundancyReplicatedBlocks" : 0,'
 }
 
 is_settled() {
@@ -23,7 +24,7 @@ is_settled() {
     for namenode in $namenodes; do
         ask "$namenode" NameNode,name=NameNodeStatus | grep -q '"State" : "active"' || continue
         cause="blocks still lack replicas; \`hdfs fsck /\` names their files, and \`hdfs dfsadmin -report\` shows whether a disk is full"
-        state=$(ask "$namenode" 'NameNode,name=*State')
+        state=$(ask "$namenode" NameNode,name=FSNamesystemState)
         has_all_possible_replicas
         return
     done
