@@ -150,6 +150,7 @@ roles:
         - any_of_role: { role: namenode, probe: &active { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active)"', otherwise: the NameNode is not active } } }
     files:
       - { template: files/refill.sh.j2, path: "{{ paths.config }}/journalnode/refill.sh", on_change: nothing }
+      - { template: files/stale-segments.sh.j2, path: "{{ paths.config }}/journalnode/stale-segments.sh" }
       - { template: files/members.xml.j2, path: "{{ paths.config }}/journalnode/members.xml", on_change: nothing }
       - &site { template: files/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
       - &core { template: files/core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
@@ -167,6 +168,8 @@ roles:
       # A reload makes a NameNode reread the list of excluded DataNodes (`-refreshNodes`).
       reload: ["{{ '/bin/sh' if instance.role == 'namenode' }}", "{{ paths.config ~ '/namenode/reload.sh' if instance.role == 'namenode' }}"]
       command:
+        - "{{ '/bin/sh' if instance.role == 'journalnode' }}"
+        - "{{ paths.config ~ '/journalnode/stale-segments.sh' if instance.role == 'journalnode' }}"
         - "{{ '/bin/sh' if instance.role == 'namenode' and not service.pair }}"
         - "{{ paths.config ~ '/namenode/checkpoints.sh' if instance.role == 'namenode' and not service.pair }}"
         - "{{ '/bin/sh' if pinned and instance.role == 'namenode' }}"

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::cli::{Cli, RunningCommand, run_with_timeout};
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
 use crate::support::dashboard::wait_for;
 use crate::support::harness::report_progress;
 use crate::support::lab::{Lab, ssh_config};
@@ -30,6 +30,14 @@ fn edit_inventory(cli: &Cli, old: &str, new: &str) {
     cli.write_inventory(&text.replace(old, new));
 }
 
+/// Runs a change in which services restart in turn, which takes longer than other stages may.
+fn run_long_change(cli: &Cli, arguments: &str) -> CommandOutput {
+    let mut command = cli.shell(&format!("exec sdtd --yes {arguments}"));
+    let output = run_with_timeout(&mut command, 2400).assert_success();
+    report_progress(&format!("sdtd {arguments}: {:.0?}", output.took));
+    output
+}
+
 /// Kafka's and HBase's own Java clients write throughout.
 pub fn a_cluster_gets_a_standby_a_disk_and_a_spare_under_load(lab: &mut Lab) {
     lab.reset_hosts();
@@ -54,7 +62,7 @@ topics: { velib-stations: { partitions: 10 } }
     start_writer(lab, CLIENT_HOST, 1000);
 
     edit_inventory(&cli, "namenodes: [pi4]", "namenodes: [pi4, pi1]");
-    run_stage(&cli, "sdtd deploy").assert_contains(&["second NameNode", "deployed and verified"]);
+    run_long_change(&cli, "deploy").assert_contains(&["second NameNode", "deployed and verified"]);
     producer.assert_all_are_stored();
 
     move_data_with_a_kill(lab, &cli);
@@ -70,10 +78,7 @@ topics: { velib-stations: { partitions: 10 } }
     producer.assert_all_are_stored();
 
     lab.run(&["loop", "pi5", "/mnt/ssd", SSD_MB]);
-    // Each service restarts in turn, which takes longer than other stages may.
-    let replace = "sdtd replace pi1 --with pi5=pi5.local --yes";
-    let replaced = run_with_timeout(&mut cli.shell(replace), 2400).assert_success();
-    report_progress(&format!("{replace}: {:.0?}", replaced.took));
+    run_long_change(&cli, "replace pi1 --with pi5=pi5.local");
     run_stage(&cli, "sdtd status && sdtd plan --check");
 
     producer.finish();
@@ -117,13 +122,19 @@ fn move_data_with_a_kill(lab: &mut Lab, cli: &Cli) {
         std::thread::sleep(Duration::from_millis(20));
     }
     deploy.kill();
-    run_stage(cli, "sdtd deploy").assert_contains(&["deployed and verified"]);
+    run_long_change(cli, "deploy").assert_contains(&["deployed and verified"]);
 
     let folders = "ls -d /mnt/ssd/[hk]* /var/lib/kafka/b* /var/lib/hdfs/*node 2>/dev/null; true";
     assert_eq!(
         lab.on("pi1", folders),
         "/mnt/ssd/hdfs\n/mnt/ssd/hdfs-journal\n/mnt/ssd/hdfs-names\n/mnt/ssd/kafka\n"
     );
+
+    // A JournalNode that has a segment twice serves neither, and the spare's NameNode could not start.
+    let repeated = "ls /mnt/ssd/hdfs-journal/lab/current | sed -nE 's/^edits_(inprogress_)?([0-9]+)(-[0-9]+)?$/\\2/p' | sort | uniq -d";
+    for host in ["pi1", "pi2", "pi4"] {
+        assert_eq!(lab.on(host, repeated), "", "{host}");
+    }
 }
 
 /// Returns the output of each command that does not end as it should. The story goes on, since it

@@ -16,8 +16,10 @@ if [ -n "$FIRST" ] && [ -z "$SDTD_JOINS" ]; then
     exit
 fi
 # Retry until the other NameNode is up: the same run starts it.
+# The check of the shared edits fails while a restarted JournalNode has two unfinished segments.
+# The NameNode's start reads only finished segments, and refuses a gap in them.
 attempts=0
-until namenode -bootstrapStandby -nonInteractive -force; do
+until namenode -bootstrapStandby -nonInteractive -force -skipSharedEditsCheck; do
     attempts=$((attempts + 1))
     [ $attempts -lt 20 ] || exit 1
     sleep 3
