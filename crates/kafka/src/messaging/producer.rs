@@ -5,14 +5,15 @@
 //! 2. Each broker has at most one request in flight, with one batch for each partition that it
 //!    leads.
 //! 3. A batch is sent unchanged until it is acknowledged, so that brokers recognize a duplicate.
-//! 4. The producer fails when a partition has acknowledged nothing within the timeout.
+//! 4. The producer fails when a partition has acknowledged nothing within the timeout. A pause
+//!    that a quota imposes does not count.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{InitProducerIdRequest, ProduceResponse};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tracing::debug;
@@ -25,7 +26,7 @@ use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::{BatchIdentity, encode_batch, estimate_encoded_size};
 use super::requests::{MAX_VERSION_BY_NAME, produce_request};
-use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
+use crate::wire::{BrokerError, BrokerRefusal, KafkaRequest as _, Result, check_error_code};
 
 /// The total queued bytes above which no more input is accepted.
 const QUEUE_LIMIT: usize = 4 << 20;
@@ -101,6 +102,8 @@ pub(crate) struct TopicProducer<'a> {
     max_batch_limit: usize,
     sticky_partition: i32,
     sticky_bytes: usize,
+    /// The end of the last pause that a quota has imposed.
+    throttled_until: Instant,
     /// The requests in flight; each yields its broker ID and the response.
     requests: JoinSet<(i32, Result<ProduceResponse>)>,
 }
@@ -130,6 +133,7 @@ impl<'a> TopicProducer<'a> {
             queue_limit: QUEUE_LIMIT,
             batch_limit: STICKY_BYTES,
             max_batch_limit: BATCH_LIMIT,
+            throttled_until: Instant::now(),
             requests: JoinSet::new(),
         })
     }
@@ -303,6 +307,12 @@ impl<'a> TopicProducer<'a> {
             self.leaders.request_refresh();
         }
 
+        if let Ok(pause) = response.as_ref().map(ProduceRequest::throttle_time)
+            && !pause.is_zero()
+        {
+            self.throttled_until = self.throttled_until.max(Instant::now() + pause);
+        }
+
         let mut result = Ok(());
         let topics = response.iter().flat_map(|response| &response.responses);
         for partition_response in topics.flat_map(|topic| &topic.partition_responses) {
@@ -396,7 +406,7 @@ impl<'a> TopicProducer<'a> {
             .values()
             .filter_map(|queue| queue.formed_at)
             .min();
-        if oldest.is_none_or(|formed_at| formed_at.elapsed() < *timeout) {
+        if oldest.is_none_or(|formed_at| formed_at.max(self.throttled_until).elapsed() < *timeout) {
             return Ok(());
         }
 

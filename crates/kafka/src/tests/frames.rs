@@ -72,6 +72,21 @@ async fn version_cap_is_respected_and_may_leave_no_common_version() {
     assert!(matches!(none, Err(BrokerError::Unsupported { .. })));
 }
 
+/// A broker does not read the next request of a client that is over its quota.
+#[tokio::test(start_paused = true)]
+async fn no_request_is_sent_while_the_broker_throttles_the_connection() {
+    let fake =
+        broker(|received| Some(received.response(&metadata().with_throttle_time_ms(90_000))));
+    let mut connection = fake.connect().await.unwrap();
+    let began = tokio::time::Instant::now();
+
+    for seconds in [0, 90] {
+        let request = MetadataRequest::default();
+        connection.send(&request, SHORT_TIMEOUT).await.unwrap();
+        assert_eq!(began.elapsed().as_secs(), seconds);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn api_versions_falls_back_to_version_0() {
     let fake = Fake::new(|received| {

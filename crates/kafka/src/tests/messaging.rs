@@ -64,7 +64,7 @@ async fn new_and_moved_brokers_are_found_and_working_addresses_are_kept() {
         });
         let metadata = MetadataResponse::default()
             .with_brokers(listed.collect())
-            .with_throttle_time_ms(received.port.into());
+            .with_controller_id(i32::from(received.port).into());
         Some(match received.key {
             ApiKey::ApiVersions => {
                 received.response(&offers(&[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)]))
@@ -85,7 +85,7 @@ async fn new_and_moved_brokers_are_found_and_working_addresses_are_kept() {
         for broker in 1..=3 {
             let request = metadata_request(None);
             let response = client.send_to_broker(broker, &request, i16::MAX).await;
-            ports.push(response.ok().map(|response| response.throttle_time_ms));
+            ports.push(response.ok().map(|response| response.controller_id.0));
         }
         ports
     };

@@ -49,6 +49,8 @@ pub struct BrokerConnection {
     next_id: i32,
     offered: BTreeMap<i16, VersionRange>,
     broken: bool,
+    /// The time before which the broker reads no request; see [`KafkaRequest::throttle_time`].
+    throttled_until: Option<tokio::time::Instant>,
 }
 
 impl BrokerConnection {
@@ -90,6 +92,7 @@ impl BrokerConnection {
             next_id,
             offered: BTreeMap::new(),
             broken: false,
+            throttled_until: None,
         };
 
         let mut response = this
@@ -141,7 +144,8 @@ impl BrokerConnection {
     }
 
     /// Sends a request in the highest common version, and waits at most `limit` for the response;
-    /// 30 s more if a KRaft broker forwards it. Error codes in the response are left to the caller.
+    /// 30 s more if a KRaft broker forwards it. A pause that a quota imposes does not count. Error
+    /// codes in the response are left to the caller.
     ///
     /// # Errors
     /// [`BrokerError::Unsupported`] without a common version; `Encode`, `Io`, `Timeout` or
@@ -177,6 +181,11 @@ impl BrokerConnection {
             limit
         };
 
+        if let Some(until) = self.throttled_until {
+            tokio::time::sleep_until(until).await;
+            self.throttled_until = None;
+        }
+
         let started = Instant::now();
         let body = self.exchange_frames(request, version, limit).await;
         let result = body.and_then(|body| {
@@ -184,6 +193,11 @@ impl BrokerConnection {
         });
 
         log_request::<R>(&self.addr, version, started.elapsed(), &result);
+        let pause = result.as_ref().map_or(Duration::ZERO, R::throttle_time);
+        if !pause.is_zero() {
+            debug!(api, address = %self.addr, ?pause, "the client is over a quota");
+            self.throttled_until = Some(tokio::time::Instant::now() + pause);
+        }
         result
     }
 

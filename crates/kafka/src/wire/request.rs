@@ -1,8 +1,13 @@
 //! The request types that sdtd sends, with their maximum versions and the locations of error codes
 //! in their responses.
 
+use std::time::Duration;
+
 use kafka_protocol::messages::{self, ApiKey, TopicName};
 use kafka_protocol::protocol::{Request, StrBytes};
+
+/// The longest wait for a quota. After it, the next request is sent, and times out as usual.
+const MAX_THROTTLE_TIME: Duration = Duration::from_mins(10);
 
 /// An error code other than 0 in a response, with the broker's message if it sent one.
 pub type ReportedError<'a> = (i16, Option<&'a str>);
@@ -15,6 +20,20 @@ pub trait KafkaRequest: Request {
 
     /// Lists the errors in all parts of a response, for the debug log.
     fn list_errors(response: &Self::Response) -> Vec<ReportedError<'_>>;
+
+    /// Returns for how long the broker reads no further request from this connection, because the
+    /// client is over a quota (KIP-219).
+    fn throttle_time(response: &Self::Response) -> Duration;
+}
+
+macro_rules! throttle_time_ms {
+    ($response:ident) => {
+        $response.throttle_time_ms
+    };
+    ($response:ident, unthrottled) => {{
+        let _ = $response;
+        0
+    }};
 }
 
 /// Adds the errors at one location in a response to `$errors`. A location is a path through lists,
@@ -38,7 +57,7 @@ macro_rules! add_errors {
 }
 
 macro_rules! kafka_requests {
-    ($($request:ident up to $version:literal: $([$($place:tt)+])+;)+) => {$(
+    ($($request:ident up to $version:literal $(, $unthrottled:ident)?: $([$($place:tt)+])+;)+) => {$(
         impl KafkaRequest for messages::$request {
             const MAX_VERSION: i16 = $version;
 
@@ -46,6 +65,11 @@ macro_rules! kafka_requests {
                 let mut errors = Vec::new();
                 $(add_errors!(errors, response, $($place)+);)+
                 errors
+            }
+
+            fn throttle_time(response: &Self::Response) -> Duration {
+                let ms: i32 = throttle_time_ms!(response $(, $unthrottled)?);
+                Duration::from_millis(ms.try_into().unwrap_or(0)).min(MAX_THROTTLE_TIME)
             }
         }
     )+};
@@ -69,7 +93,7 @@ kafka_requests! {
     DescribeConfigsRequest up to 4: [results.message];
     DescribeGroupsRequest up to 6: [groups.message];
     DescribeLogDirsRequest up to 4: [code] [results.code];
-    DescribeQuorumRequest up to 2: [message] [topics.partitions.message];
+    DescribeQuorumRequest up to 2, unthrottled: [message] [topics.partitions.message];
     DescribeUserScramCredentialsRequest up to 0: [message] [results.message];
     ElectLeadersRequest up to 2: [code] [replica_election_results.partition_result.message];
     FetchRequest up to 18: [code] [responses.partitions.code];
@@ -87,8 +111,8 @@ kafka_requests! {
     OffsetFetchRequest up to 9: [code] [topics.partitions.code] [groups.code] [groups.topics.partitions.code];
     ProduceRequest up to 13: [responses.partition_responses.message];
     RemoveRaftVoterRequest up to 0: [message];
-    SaslAuthenticateRequest up to 2: [message];
-    SaslHandshakeRequest up to 1: [code];
+    SaslAuthenticateRequest up to 2, unthrottled: [message];
+    SaslHandshakeRequest up to 1, unthrottled: [code];
     SyncGroupRequest up to 5: [code];
     UnregisterBrokerRequest up to 0: [message];
     UpdateFeaturesRequest up to 2: [message] [results.message];
