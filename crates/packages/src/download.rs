@@ -270,15 +270,22 @@ impl NetworkAccess {
 
         let client = self.client.get_or_init(create_client).as_ref();
         let client = client.map_err(|why| PackageError::Refused { why: why.clone() })?;
-        let mut request = client.request(method.clone(), url);
-        for (name, value) in headers {
-            request = request.header(name, value);
-        }
-
-        debug!(host, resumes = !headers.is_empty(), "sending a request");
-        let response = request
-            .send()
-            .await
+        let send = || {
+            debug!(host, resumes = !headers.is_empty(), "sending a request");
+            let headers = headers.iter();
+            let request = client.request(method.clone(), url);
+            headers
+                .fold(request, |request, (name, value)| {
+                    request.header(name, value)
+                })
+                .send()
+        };
+        let response = match send().await {
+            // One slow connection must not rule out a server for the whole run.
+            Err(error) if error.is_connect() && error.is_timeout() => send().await,
+            response => response,
+        };
+        let response = response
             .map_err(|error| {
                 if !error.is_connect() && !error.is_timeout() {
                     return request_error(error, url);

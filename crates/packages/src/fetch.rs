@@ -307,8 +307,24 @@ impl PackageCache {
         }
     }
 
-    /// Returns the archive's checksum from the file that upstream publishes at `address`.
+    /// Returns the archive's checksum from the file that upstream publishes at `address`. The mirror
+    /// is upstream's own, and is asked first.
     async fn published_checksum(
+        &self,
+        address: &str,
+        source: &PackageSource,
+        progress: ProgressListener<'_>,
+    ) -> Result<ExpectedChecksum, PackageError> {
+        if let Some(copy) = self.net.mirror.url_of(address) {
+            match self.checksum_at(&copy, source, progress).await {
+                Ok(checksum) => return Ok(checksum),
+                Err(error) => debug!(%error, "the mirror does not have the checksum"),
+            }
+        }
+        self.checksum_at(address, source, progress).await
+    }
+
+    async fn checksum_at(
         &self,
         address: &str,
         source: &PackageSource,

@@ -57,6 +57,43 @@ async fn the_mirror_is_used_if_it_has_the_same_file() {
 }
 
 #[tokio::test]
+async fn a_checksum_file_is_sought_on_both_sites() {
+    for site in ["cdn", "archive"] {
+        let (server, bench, mut wanted) = serve_with_mirror(Page::new(release()));
+        let line = format!("{}  mill.tgz\n", sums(&release()).sha512);
+        server.put(&format!("/{site}/mill.tgz.sha512"), Page::new(line));
+        if let PackageSource::Archive {
+            url, sha512, sums, ..
+        } = &mut wanted.sources[0]
+        {
+            (*sha512, *sums) = (None, Some(format!("{url}.sha512")));
+        }
+
+        let got = bench.resolve(&wanted).await.unwrap();
+
+        assert!(
+            got.origin.contains("upstream's own sum file"),
+            "{}",
+            got.origin
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_slow_connection_is_tried_again() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://{}/mill.tgz", silent.local_addr().unwrap());
+    let mut wanted = request("mill", "3.9.1");
+    wanted.sources = vec![archive(url, Some(sums(&release()).sha512))];
+
+    Bench::new().resolve(&wanted).await.unwrap_err();
+
+    silent.set_nonblocking(true).unwrap();
+    assert_eq!(silent.incoming().map_while(Result::ok).count(), 2);
+}
+
+#[tokio::test]
 async fn the_size_is_known_before_a_download_and_not_asked_after_it() {
     let (_server, mut bench, mut wanted) = serve_with_mirror(missing_page());
     bench.package_cache.maven = "no-such-mvn".into();
