@@ -137,7 +137,9 @@ pub fn can_disturb_terminal(character: char) -> bool {
 /// an early exit, the compiler tests many bytes at once.
 fn is_surely_harmless(bytes: &[u8]) -> bool {
     let is_suspect = |byte: u8| (byte < b' ') | (byte == 0x7f) | (byte == 0xc2) | (byte == 0xe2);
-    !bytes.iter().fold(false, |any, byte| any | is_suspect(*byte))
+    !bytes
+        .iter()
+        .fold(false, |any, byte| any | is_suspect(*byte))
 }
 
 /// Appends a message to `line` as JSON, and also escapes the control characters that JSON itself
