@@ -38,10 +38,11 @@ public class Balancer {
 
     /**
      * The master assigns no regions to a server before that server's first report, some seconds after it has registered.
-     * A region that is moved there earlier goes to any server, possibly the one that it came from.
+     * A region that is moved there earlier goes to any server, possibly the one that it came from. The wait includes the
+     * server's start, which takes minutes on a busy board.
      */
     static void waitForFirstReport(Admin admin, String address) throws Exception {
-        long deadline = System.currentTimeMillis() + 60_000;
+        long deadline = System.currentTimeMillis() + 280_000;
         while (admin.getClusterMetrics(EnumSet.of(Option.LIVE_SERVERS)).getLiveServerMetrics().entrySet().stream()
                 .noneMatch(entry -> entry.getKey().getAddress().toString().equals(address) && entry.getValue().getLastReportTimestamp() > 0)) {
             if (System.currentTimeMillis() > deadline) {
