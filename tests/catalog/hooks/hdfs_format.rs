@@ -29,7 +29,7 @@ fn set_up_namenode(shell: &Shell, first: &str, script: &str) -> HookHost {
 fn only_the_first_namenode_of_a_new_cluster_is_formatted() {
     let format = "-format -clusterId cid -nonInteractive\n";
     let force_format = "-format -clusterId cid -force\n";
-    let bootstrap = "-bootstrapStandby -nonInteractive -force\n";
+    let bootstrap = "-bootstrapStandby -nonInteractive -force -skipSharedEditsCheck\n";
     // Columns: whether it is the first NameNode, whether it joins others, whether an interrupted
     // run is resumed, and the expected arguments.
     let cases = [
