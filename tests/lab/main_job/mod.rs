@@ -23,7 +23,16 @@ const NEWEST_KAFKA: &str = "4.4.0";
 /// The host that is killed. It has a ZooKeeper server and a broker, and clients try it first.
 const VICTIM: &str = "pi1";
 
+pub fn the_readmes_cluster_is_scaled_and_loses_a_host_under_load(lab: &mut Lab) {
+    run_main_job(lab, |_, _, _| {});
+}
+
+/// Its many restarts take 20 minutes on two slow cores, for which CI has no room.
 pub fn the_readmes_cluster_is_scaled_migrated_and_upgraded_under_load(lab: &mut Lab) {
+    run_main_job(lab, migrate_and_upgrade);
+}
+
+fn run_main_job(lab: &mut Lab, last_stages: fn(&Lab, &Cli, &mut Producer<'_>)) {
     lab.reset_hosts();
     let paths_before = HOSTS.map(|host| lab.list_all_paths(host));
     let cli = Cli::on_laptop();
@@ -40,18 +49,7 @@ pub fn the_readmes_cluster_is_scaled_migrated_and_upgraded_under_load(lab: &mut 
 
     kill_and_boot_victim(lab, &cli, &mut producer);
 
-    for command in [
-        "sdtd migrate kraft",
-        "sdtd migrate kraft --finalize",
-        &format!("sdtd upgrade kafka {NEWEST_KAFKA}"),
-        "sdtd upgrade kafka --finalize",
-    ] {
-        run_stage(&cli, command);
-        assert_replicas_are_spread(&cli, 5);
-        producer.assert_all_are_stored();
-    }
-    assert_newest_kafka_runs_without_zookeeper(lab);
-    try_run(&cli, "sdtd upgrade kafka 3.9.2").assert_code(6);
+    last_stages(lab, &cli, &mut producer);
     run_stage(&cli, "sdtd status && sdtd plan --check");
     producer.finish();
 
@@ -59,6 +57,21 @@ pub fn the_readmes_cluster_is_scaled_migrated_and_upgraded_under_load(lab: &mut 
     for (host, before) in HOSTS.iter().zip(paths_before) {
         assert_nothing_left(host, &before, &lab.list_all_paths(host));
     }
+}
+
+fn migrate_and_upgrade(lab: &Lab, cli: &Cli, producer: &mut Producer<'_>) {
+    for command in [
+        "sdtd migrate kraft",
+        "sdtd migrate kraft --finalize",
+        &format!("sdtd upgrade kafka {NEWEST_KAFKA}"),
+        "sdtd upgrade kafka --finalize",
+    ] {
+        run_stage(cli, command);
+        assert_replicas_are_spread(cli, 5);
+        producer.assert_all_are_stored();
+    }
+    assert_newest_kafka_runs_without_zookeeper(lab);
+    try_run(cli, "sdtd upgrade kafka 3.9.2").assert_code(6);
 }
 
 /// Writes the README's inventory, and returns the commands that follow it.
