@@ -8,13 +8,12 @@ has() { printf '%s\n' "$state" | grep -q "$1"; }
 has_waited() { [ $(($(date +%s) - began)) -ge "$1" ]; }
 
 has_all_possible_replicas() {
-    # A dead DataNode leaves nothing to wait for.
-    has '"NumDeadDataNodes" : [1-9]' && return
     has '"PendingReplicationBlocks" : 0,' || return
     has '"UnderReplicatedBlocks" : 0,' && return
-    # A file can ask for more replicas than there are DataNodes.
     has '"NumLiveDataNodes" : 1,' && return
-    has_waited 300 && ask "$namenode" NameNode,name=FSNamesystem | grep -q '"HighestPriorityLowRedundancyReplicatedBlocks" : 0,'
+    # A file can ask for more replicas than there are live DataNodes. Two must then do.
+    has '"NumDeadDataNodes" : [1-9]' || has_waited 300 || return
+    ask "$namenode" NameNode,name=FSNamesystem | grep -q '"HighestPriorityLowRedundancyReplicatedBlocks" : 0,'
 }
 
 is_settled() {
