@@ -448,3 +448,16 @@ fn the_root_of_a_local_host_has_no_dot_components() {
         output.assert_contains(&[&format!("{resolved:?}")]);
     }
 }
+
+#[test]
+fn the_advice_for_a_spares_address_is_not_a_command_that_lacks_it() {
+    let cli = Cli::new();
+    let run = |arguments: &[&str]| run_with_timeout(cli.sdtd(arguments).env("MY_USER", "pi"), 60);
+    let ssh = "ssh: { port: 1, user: '${MY_USER}' }";
+    cli.write_inventory(&format!("{INVENTORY_HEAD}{SSH_HOSTS}{ssh}\n"));
+    run(&["status", "--yes"]).assert_code(3);
+
+    let refused = run(&["replace", "n1", "--with", "n2=127.0.0.8"]).assert_code(2);
+    assert!(!refused.combined().contains("sdtd status"), "{refused}");
+    refused.assert_contains(&["127.0.0.8", "add `--yes`"]);
+}

@@ -129,7 +129,7 @@ fn open_for(
         variables: &env,
         folder: absolute_path.parent().unwrap_or(&absolute_path),
     };
-    let trust = FolderTrust::new(global, &dirs, &path);
+    let mut trust = FolderTrust::new(global, &dirs, &path);
 
     let uses = list_variable_uses(written);
     let secret_store = match find_secrets_source(written, &context) {
@@ -172,6 +172,9 @@ fn open_for(
     let text = edit(&catalog, &loaded.text)?;
     let edited = (text != loaded.text).then(|| read(Some(&text))).transpose();
     let edited = edited.map_err(|failure| failure.with_kind(FailureKind::Refused))?;
+    if edited.is_some() {
+        trust.advise_for_edit();
+    }
     let copy = InventoryCopy::new(&loaded, edited.as_ref());
     let mut loaded = edited.unwrap_or(loaded);
 

@@ -30,6 +30,10 @@ use super::user_folders::UserFolders;
 
 const ROOT_SCRIPTS: &str = "the scripts in the `root:` of a local host";
 
+const HOW_TO_TRUST: &str = "if you trust it, run `sdtd status --yes` with this inventory once. \
+                            `sdtd plan --offline` runs nothing";
+const HOW_TO_TRUST_EDIT: &str = "if you trust it, run this command on a terminal, or add `--yes`";
+
 /// What the user allows the inventories of one folder to do.
 pub(super) struct FolderTrust<'a> {
     folder: PathBuf,
@@ -38,6 +42,8 @@ pub(super) struct FolderTrust<'a> {
     /// The folder with a file for each consent.
     consents: PathBuf,
     global: &'a GlobalArgs,
+    /// The advice for a user who can't be asked.
+    help: &'static str,
 }
 
 impl<'a> FolderTrust<'a> {
@@ -51,7 +57,14 @@ impl<'a> FolderTrust<'a> {
             // `_trusted` is not a valid cluster name, so it can't collide with a cluster's folder.
             consents: dirs.state.join("_trusted"),
             global,
+            help: HOW_TO_TRUST,
         }
+    }
+
+    /// Adapts the advice to a command that edits the inventory. `status` knows nothing of the edit,
+    /// such as a spare's address.
+    pub(super) fn advise_for_edit(&mut self) {
+        self.help = HOW_TO_TRUST_EDIT;
     }
 
     /// Fails unless the user allows the commands under `secrets:`.
@@ -234,9 +247,7 @@ impl<'a> FolderTrust<'a> {
         if lines.is_empty() {
             return Ok(());
         }
-        let help = "if you trust it, run `sdtd status --yes` with this inventory once. \
-                    `sdtd plan --offline` runs nothing";
-        ask_consent(self.global, cause, lines, help)?;
+        ask_consent(self.global, cause, lines, self.help)?;
 
         for consent in consents {
             self.record(consent);
