@@ -12,6 +12,7 @@ user: root
 versions: { "1": {} }
 package:
   link: /opt/candle
+  links: { config/server.properties: "{{ paths.config }}/server.properties" }
   file_names: ["candle_2.1?-{{ version }}.t*"]
   sources: [{ archive: { url: "http://127.0.0.1:1/candle-{{ version }}.tar" } }]
 tools: [{ name: candle, command: echo made here }]

@@ -1,4 +1,5 @@
-//! Packages given as upstream archives: the host gets exactly what the archive contains.
+//! Packages given as upstream archives: the host gets what the archive contains, but for sdtd's
+//! tools and links.
 
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -81,8 +82,12 @@ fn inventory_with_package(file: &str) -> String {
 fn assert_matches_upstream(link: &Path) {
     let read = |name: &str| std::fs::read_to_string(link.join(name)).expect(name);
     assert_eq!(read("LICENSE"), "as it is\n");
-    // sdtd writes its own tool only where the tree has none of that name.
-    assert_eq!(read("bin/candle"), "#!/bin/sh\necho upstream\n");
+    assert!(read("bin/candle").contains("echo made here"));
+    let config = std::fs::read_link(link.join("config/server.properties")).unwrap();
+    assert!(
+        config.ends_with("etc/candle/server.properties"),
+        "{config:?}"
+    );
     assert_eq!(read("libs/candle.jar"), "PK");
     let jar = std::fs::read_link(link.join("libs/candle.jar")).unwrap();
     assert_eq!(jar, Path::new("candle_2.13-1.jar"));
@@ -98,7 +103,7 @@ fn assert_matches_upstream(link: &Path) {
 }
 
 #[test]
-fn an_upstream_archive_is_installed_unchanged() {
+fn an_upstream_archive_is_installed_with_sdtds_tools_and_links() {
     let plain = build_release("candle_2.13-1/", 0o777);
     let files = [
         ("candle_2.13-1.tgz", gzip(&plain)),

@@ -114,8 +114,8 @@ pub struct ServiceDescriptor {
     /// The roles, in start order; none for a package that other services depend on.
     #[serde(default)]
     pub roles: IndexMap<RoleName, RoleSpec>,
-    /// The service's command-line tools. If the package has no file of a tool's name in `bin/`, a
-    /// small wrapper script is written there.
+    /// The service's command-line tools. Each is a small wrapper script in the package's `bin/`,
+    /// which replaces a file of that name.
     #[serde(default)]
     pub tools: Vec<CommandLineTool>,
     /// Additions to the login shells on the hosts.
@@ -576,9 +576,9 @@ pub struct JobResourcesSpec {
 pub struct PackageSpec {
     /// The symbolic link on the hosts that points to the installed version, such as `/opt/thing`.
     pub link: String,
-    /// Symbolic links that are added to the package if it has no files at these paths, for services
-    /// whose tutorials expect the configuration there. The targets are *templates* with the values
-    /// of tools; a link with an empty target is omitted.
+    /// Symbolic links that are added to the package, in place of its own files, for services whose
+    /// tutorials expect the configuration there. The targets are *templates* with the values of
+    /// tools; a link with an empty target is omitted.
     #[serde(default)]
     pub links: IndexMap<String, String>,
     /// The package's file names in a user's own directory (*templates*; `*` matches anything).

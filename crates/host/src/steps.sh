@@ -396,13 +396,13 @@ unpack_debs() { # archive sha256
   return 1
 }
 
-# Writes stdin to an executable file, unless the package already has that file.
+# Writes stdin to an executable file. It replaces the package's own, which knows nothing of sdtd's units, ports and folders.
 add_tool() { # file
-  if [ -e "$1" ]; then cat >/dev/null; else mkdir -p "${1%/*}" && cat >"$1" && chmod 0755 "$1"; fi
+  mkdir -p "${1%/*}" && rm -f "$1" && cat >"$1" && chmod 0755 "$1"
 }
 
 add_tool_link() { # file target
-  if [ ! -e "$1" ]; then mkdir -p "${1%/*}" && ln -sfn "$2" "$1"; fi
+  mkdir -p "${1%/*}" && rm -rf "$1" && ln -s "$2" "$1"
 }
 
 # once marker user seconds hook env-function: runs a hook unless its marker file exists, then creates that file.

@@ -364,9 +364,9 @@ pub enum Step {
         gzip: bool,
         /// The owner of the unpacked tree; `None`: the user that runs the step.
         owner: Option<String>,
-        /// Files written into the tree where it lacks them: tools in `bin/`.
+        /// Files written into the tree, over its own: tools in `bin/`.
         tools: BTreeMap<String, String>,
-        /// The targets of links that are added to the tree where it has no such files.
+        /// The targets of links that are added to the tree, in place of its own files.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         links: BTreeMap<String, String>,
         /// Whether only the owner may read the tree.
