@@ -46,6 +46,8 @@ roles:
         - "-Djava.net.preferIPv4Stack=true"
         - "-Djava.io.tmpdir={{ paths.tmp }}"
         - "-Dhadoop.home.dir={{ paths.home }}"
+        # Apache's archive has log4j 2, which otherwise ignores log4j.properties.
+        - "-Dlog4j1.compatibility=true"
         # Java 17 denies access to these JDK internals by default.
         - "--add-opens=java.base/java.lang=ALL-UNNAMED"
         - "--add-opens=java.base/java.nio=ALL-UNNAMED"
@@ -58,8 +60,10 @@ roles:
         - "org.apache.hadoop.hbase.{{ 'thrift.ThriftServer' if instance.role == 'thrift' else 'rest.RESTServer' }}"
         - start
       env: { MALLOC_ARENA_MAX: "2" }
-    ready: [{ tcp: thrift }]
-    status: { health: [&lists-tables { exec: { hook: hooks/thrift.sh } }] }
+      ready_within: 180
+    # A server opens its port at once, and connects to HBase at its first request, which can take most of a minute.
+    ready: [{ tcp: thrift }, &lists-tables { exec: { hook: hooks/thrift.sh } }]
+    status: { health: [*lists-tables] }
     verify: [*lists-tables]
   rest:
     count: { key: { name: rest, default: 1, min: 0 } }
@@ -71,6 +75,6 @@ roles:
     memory: *memory
     files: *files
     run: *run
-    ready: [{ tcp: rest }]
-    status: { health: [&lists-namespaces { http: { port: rest, path: /namespaces, pattern: (default) } }] }
+    ready: [&lists-namespaces { http: { port: rest, path: /namespaces, pattern: (default), otherwise: it does not reach HBase } }]
+    status: { health: [*lists-namespaces] }
     verify: [*lists-namespaces]

@@ -149,6 +149,8 @@ roles:
         - "-Djava.io.tmpdir={{ paths.tmp }}"
         - "-Dhbase.log.dir={{ paths.logs }}"
         - "-Dhadoop.home.dir={{ paths.home }}"
+        # Apache's archive has log4j 2, which otherwise ignores log4j.properties.
+        - "-Dlog4j1.compatibility=true"
         # Java 17 denies access to these JDK internals by default.
         - "--add-opens=java.base/java.lang=ALL-UNNAMED"
         - "--add-opens=java.base/java.lang.reflect=ALL-UNNAMED"
@@ -159,7 +161,8 @@ roles:
         - "--add-exports=java.base/jdk.internal.misc=ALL-UNNAMED"
         - "--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED"
         - "-cp"
-        - "{{ paths.config }}/{{ instance.role }}:{{ paths.home }}/lib/*:{{ paths.home }}/lib/client-facing-thirdparty/*"
+        # The web pages of Apache's archive come before sdtd's stub.
+        - "{{ paths.home }}:{{ paths.config }}/{{ instance.role }}:{{ paths.home }}/lib/*:{{ paths.home }}/lib/client-facing-thirdparty/*"
         - "{{ 'org.apache.hadoop.hbase.master.HMaster' if instance.role == 'master' else 'org.apache.hadoop.hbase.regionserver.HRegionServer' }}"
         - start
       env: { MALLOC_ARENA_MAX: "2" }
@@ -198,7 +201,7 @@ roles:
     # Tables are only served once the active master has initialized, which includes recovery from a failover or a full stop.
     ready:
       - { tcp: region }
-      - &serves { http: { port: region-http, path: "/jmx?qry=Hadoop:service=HBase,name=RegionServer,sub=Server", pattern: '"regionCount" ?: ?(\d+)' } }
+      - &serves { http: { port: region-http, path: "/jmx?qry=Hadoop:service=HBase,name=RegionServer,sub=Server", pattern: '"regionCount" ?: ?(\d+)', otherwise: it has not joined the master yet } }
       - any_of_role: { role: master, probe: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"masterFinishedInitializationTime" ?: ?([1-9]\d*)', otherwise: the master is still initializing } } }
     restart:
       before: [{ others: *serves }]

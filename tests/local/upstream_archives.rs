@@ -6,6 +6,7 @@ use std::process::Command;
 
 use super::{DestroyOnDrop, address, cluster_index};
 use crate::support::cli::{Cli, path_str, path_without_build_tools, run_with_timeout};
+use crate::support::dashboard::send_request;
 use crate::support::file_server::serve_files;
 use crate::support::golden::project_path;
 use crate::support::harness::skip_unless_root;
@@ -81,6 +82,12 @@ pub fn kafka_zookeeper_cassandra_and_zeppelin_start_from_archives() {
     let _cluster = deploy_from_archives(&cli, &services, &[], &services);
     let shell = ["shell", "cassandra", "--", "-e", "describe keyspaces"];
     assert!(run_without_tools(&cli, &shell).contains("system_schema"));
+
+    let script = "cd local/tried/n1/opt; kafka/bin/kafka-server-stop.sh; \
+                  grep ^listeners= kafka/config/server.properties && cassandra/bin/nodetool status";
+    run_with_timeout(&mut cli.shell(script), 120)
+        .assert_success()
+        .assert_contains(&["sdtd runs the servers here", "UN "]);
 }
 
 pub fn hdfs_and_hbase_start_from_archives() {
@@ -88,6 +95,12 @@ pub fn hdfs_and_hbase_start_from_archives() {
         format!("{ZOOKEEPER}{HDFS}  hbase: {{ masters: 1, regionservers: 1, heap: 256M }}\n");
     let cli = Cli::new();
     let _cluster = deploy_from_archives(&cli, &services, &[], &services);
+
+    let log = run_without_tools(&cli, &["logs", "--only", "hbase.master"]);
+    assert!(log.contains(" INFO  ["), "{log}");
+    let page = format!("{}:16010", address(21 + 3 * cluster_index(&cli), 0));
+    let page = send_request(&page, "GET /index.html", &[], "").text();
+    assert_eq!(page, "upstream's page\n");
 
     // The backup hooks are compiled on the host, against the jars in upstream's folders.
     run_without_tools(&cli, &["backup", "--to", "saved"]);

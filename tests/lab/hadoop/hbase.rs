@@ -22,7 +22,7 @@ pub fn start_writer(lab: &Lab, host: &str, first: u64) {
 /// Stops the client, and returns its output once it has read back all acknowledged rows.
 pub fn stop_writer(lab: &Lab, host: &str) -> String {
     lab.on(host, "touch /tmp/rows-stop");
-    let until = Instant::now() + Duration::from_secs(180);
+    let until = Instant::now() + Duration::from_secs(600);
     while lab.try_on(host, "grep '^rows ' /tmp/rows.said").code != Some(0) {
         assert!(Instant::now() < until, "the client does not end");
         std::thread::sleep(Duration::from_secs(1));
