@@ -401,6 +401,9 @@ async fn open_session(
     }
 }
 
+/// A jump host also hangs up when its target is off, but only after the three seconds of ARP.
+const TURNED_AWAY_WITHIN: Duration = Duration::from_millis(2500);
+
 /// Connects, and tries again while the server hangs up at once. sshd does that when too many logins
 /// are under way (`MaxStartups`), as on a jump host. A host that is off fails later, and is not
 /// tried again.
@@ -418,7 +421,7 @@ async fn connect_when_admitted(
             Err(error) => error,
         };
         let said = join_causes(&error);
-        let is_turned_away = began.elapsed() < Duration::from_secs(1)
+        let is_turned_away = began.elapsed() < TURNED_AWAY_WITHIN
             && ["Connection closed by", "Connection reset by"]
                 .iter()
                 .any(|text| said.contains(text));
