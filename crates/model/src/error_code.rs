@@ -745,8 +745,8 @@ error_codes! {
     }
     GateClosed "SDTD-QUORUM-02" {
         title: "An instance was not stopped, since the others are not healthy",
-        cause: "Before an instance is stopped, the others must be able to do without it. That did not become true in time.",
-        remedy: "Repair what the message names (`sdtd status` shows the cluster), then run the same command again.",
+        cause: "Before an instance is stopped, the others must be able to do without it. That did not become true in time, or can't while a host is off.",
+        remedy: "Repair what the message names (`sdtd status` shows the cluster), then run the same command again. While a host is off, `sdtd restart --accept-unavailable` goes ahead, and clients wait meanwhile.",
     }
     VotersDisconnected "SDTD-QUORUM-03" {
         title: "The voters of a quorum look for each other at old addresses",

@@ -8,7 +8,7 @@ use sdtd_run::prepare::{Request, RequestedAction};
 /// The option `--accept-unavailable`.
 #[derive(Debug, Default, Args)]
 pub struct AcceptOutageArg {
-    /// Restart members even if some of their data have no other replica and are unavailable meanwhile.
+    /// Restart members even if some of their data have too few other replicas, and are unavailable meanwhile.
     #[arg(long)]
     pub accept_unavailable: bool,
 }

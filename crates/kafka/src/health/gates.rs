@@ -55,12 +55,12 @@ pub async fn probe_all_in_sync(
 }
 
 fn describe_out_of_sync(blocked: &[partitions::StopBlocker]) -> Option<String> {
-    let named = join_first(
-        blocked.iter().map(ToString::to_string),
-        MAX_LISTED_PARTITIONS,
-        "; ",
-    );
-    (!blocked.is_empty()).then(|| format!("not in sync: {named}"))
+    list_blockers(blocked).map(|named| format!("not in sync: {named}"))
+}
+
+fn list_blockers(blocked: &[partitions::StopBlocker]) -> Option<String> {
+    let names = blocked.iter().map(ToString::to_string);
+    (!blocked.is_empty()).then(|| join_first(names, MAX_LISTED_PARTITIONS, "; "))
 }
 
 async fn first_unresponsive_broker(
@@ -149,7 +149,7 @@ pub async fn probe_min_isr(
         &companion_ids,
         &live,
     );
-    Ok(match describe_out_of_sync(&short) {
+    Ok(match list_blockers(&short) {
         Some(why) => ProbeAnswer::NotYet(format!(
             "too few replicas would be in sync without it: {why}"
         )),
