@@ -180,7 +180,7 @@ fn ci_runs_the_test_command_of_the_readme() {
     let ci = read(".ci/run");
     let is_call = |line: &&str| line.starts_with("./") || line.starts_with("scripts/");
     let called: Vec<&str> = ci.lines().filter(is_call).collect();
-    let expected = ["scripts/lint", "./test", "./test --rdkafka", "./test --lab"];
+    let expected = ["scripts/lint", "./test", "./test --lab"];
     assert_eq!(called, expected, ".ci/run");
 }
 
