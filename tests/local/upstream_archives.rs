@@ -83,7 +83,7 @@ pub fn kafka_zookeeper_cassandra_and_zeppelin_start_from_archives() {
     let shell = ["shell", "cassandra", "--", "-e", "describe keyspaces"];
     assert!(run_without_tools(&cli, &shell).contains("system_schema"));
 
-    let script = "cd local/tried/n1/opt; kafka/bin/kafka-server-stop.sh; \
+    let script = "cd local/tried/n1/opt; kafka/bin/kafka-server-stop.sh || true; \
                   grep ^listeners= kafka/config/server.properties && cassandra/bin/nodetool status";
     run_with_timeout(&mut cli.shell(script), 120)
         .assert_success()
